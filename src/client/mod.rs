@@ -40,7 +40,7 @@
 //! | state | calls that it accepts | timers that run |
 //! |---|---|---|
 //! | Connecting | `reconnect`, `unsubscribe`² | `connect_timeout` |
-//! | Connected | `send`, `subscribe`, `unsubscribe`, `ack`, `nack`, `begin`, `begin_with`, `commit`, `abort`, `send_frame`, `send_heart_beat`, `disconnect`, `reconnect` | outgoing heart-beat, heart-beat timeout, `receipt_timeout` |
+//! | Connected | `send`, `subscribe`, `unsubscribe`, `ack`, `nack`, `begin`, `begin_with`, `commit`, `abort`, `send_frame`, `send_heart_beat`, `disconnect`, `disconnect_with`, `reconnect` | outgoing heart-beat, heart-beat timeout, `receipt_timeout` |
 //! | Disconnecting | `reconnect` | `disconnect_timeout`, `max_disconnect_timeout`, heart-beat timeout, `receipt_timeout` |
 //! | Closed | `reconnect` | `close_timeout` |
 //!
@@ -128,7 +128,7 @@ pub use config::{ClientConfig, ConnectCommand, Deviation, Leniency, VersionMisma
 pub use event::{Connected, Event, Message};
 pub use notice::Notice;
 pub use receipts::{Sent, Unconfirmed};
-pub use request::{SendRequest, SubscribeRequest, UnsubscribeRequest};
+pub use request::{DisconnectRequest, SendRequest, SubscribeRequest, UnsubscribeRequest};
 pub use settlement::{AckRequest, AckToken, BeginTransaction, EndTransaction, Transaction};
 pub use subscriptions::SubscriptionHandle;
 

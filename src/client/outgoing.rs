@@ -5,7 +5,9 @@ use bytes::{Bytes, BytesMut};
 use super::client::Client;
 use super::headers::check_headers;
 use super::receipts::{OutboxRange, parse_generated_id};
-use super::request::{SendReceipt, SendRequest, SubscribeRequest, UnsubscribeRequest};
+use super::request::{
+    DisconnectRequest, SendReceipt, SendRequest, SubscribeRequest, UnsubscribeRequest,
+};
 use super::resubscriptions::RECEIPT_PREFIX;
 use super::settlement::{AckRequest, Transaction};
 use super::state::{Disconnect, SessionState};
@@ -210,19 +212,52 @@ impl<I: Instant> Client<I> {
     ///   broker may have a backlog to send before the receipt.
     /// * Anything else that ends the session first, such as an ERROR or a heart-beat timeout.
     ///
-    /// To end the session without waiting, drop the connection.
+    /// To end the session without waiting, drop the connection. To add headers, use
+    /// [`Client::disconnect_with`].
     ///
     /// # Errors
     ///
     /// [`RequestError::NotConnected`] or [`RequestError::Ended`] if the session is not connected.
     pub fn disconnect(&mut self, now: I) -> Result<(), RequestError> {
+        self.disconnect_with(&DisconnectRequest::new(), now)
+    }
+
+    /// Starts a graceful shutdown like [`Client::disconnect`], and adds headers to DISCONNECT, for
+    /// example for a server that checks a token in every frame. A full outbox is no error.
+    ///
+    /// ```
+    /// # use core::time::Duration;
+    /// # use stomp_proto::{Client, ClientConfig};
+    /// use stomp_proto::client::DisconnectRequest;
+    /// # let now = Duration::ZERO;
+    /// # let mut client = Client::new(ClientConfig::new("/"), now)?;
+    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    /// # client.poll_event(now);
+    /// client.disconnect_with(&DisconnectRequest::new().header("authorization", "Bearer x"), now)?;
+    /// # Ok::<(), stomp_proto::RequestError>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// A refused call leaves the session as it was.
+    ///
+    /// * [`UsageError::OwnedHeader`]: a header is `receipt` or `content-length`.
+    /// * [`UsageError::Encode`]: the negotiated version cannot represent a header.
+    /// * Any error of [`Client::disconnect`].
+    pub fn disconnect_with(
+        &mut self,
+        request: &DisconnectRequest<'_>,
+        now: I,
+    ) -> Result<(), RequestError> {
         let version = self.ready()?;
-        let receipt = self.receipts.issue();
+        check_headers(Command::Disconnect, request.headers.names())?;
+        // Writing a header can fail, and a refused call must not use up a receipt number.
+        let receipt = self.receipts.peek();
         let start = self.connection.outbox.end();
         self.queue(version, Command::Disconnect, None, &[], |head| {
-            receipt.write(head);
-            Ok(())
+            request.headers.write_with_receipt(head, Some(receipt))
         })?;
+        self.receipts.issue();
         let frame = OutboxRange { start, end: self.connection.outbox.end() };
         let disconnect = Disconnect { receipt, frame, reply: None };
         self.state = SessionState::Disconnecting(version, disconnect);

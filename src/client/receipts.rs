@@ -89,9 +89,15 @@ impl Receipts {
         };
     }
 
+    /// Returns the id that [`issue`](Self::issue) will return next.
+    pub(super) fn peek(&self) -> ReceiptId {
+        self.id(self.last_issued.saturating_add(1))
+    }
+
     pub(super) fn issue(&mut self) -> ReceiptId {
-        self.last_issued = self.last_issued.saturating_add(1);
-        self.id(self.last_issued)
+        let receipt = self.peek();
+        self.last_issued = receipt.number;
+        receipt
     }
 
     /// Fails if the receipt id is stale, already pending, or would exceed the limit.

@@ -43,8 +43,6 @@ const RELAY_OWNER: Command = Command::Message;
 /// | UNSUBSCRIBE | `id` |
 /// | ACK, NACK | `id`, `subscription`, `message-id`, `transaction` |
 /// | BEGIN, COMMIT, ABORT | `transaction` |
-///
-/// DISCONNECT takes no extra headers.
 #[derive(Clone)]
 #[must_use]
 pub struct SendRequest<'a> {
@@ -437,6 +435,28 @@ impl<'a> UnsubscribeRequest<'a> {
 impl From<SubscriptionHandle> for UnsubscribeRequest<'_> {
     fn from(subscription: SubscriptionHandle) -> Self {
         Self::new(subscription)
+    }
+}
+
+/// A builder for a DISCONNECT frame with headers. Pass it to
+/// [`Client::disconnect_with`](super::Client::disconnect_with).
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct DisconnectRequest<'a> {
+    pub(super) headers: ExtraHeaders<'a>,
+}
+
+impl<'a> DisconnectRequest<'a> {
+    /// Creates a request to disconnect. The session adds a receipt of its own.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Appends a header. It must not be one that the request
+    /// [owns](SendRequest#headers-that-a-request-owns).
+    pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
+        self.headers.push(name, value);
+        self
     }
 }
 

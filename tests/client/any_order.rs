@@ -96,7 +96,11 @@ impl RandomApp {
                 let frame = Frame::builder(Command::Send).header("receipt", "3");
                 client.send_frame(&frame.build()).is_ok()
             }
-            "disconnect" => client.disconnect(end.now).is_ok(),
+            "disconnect" if number % 2 == 0 => client.disconnect(end.now).is_ok(),
+            "disconnect" => {
+                let name = ["token", "receipt", ""][number % 3];
+                client.disconnect_with(&DisconnectRequest::new().header(name, "1"), end.now).is_ok()
+            }
             unknown => panic!("{unknown}"),
         })
     }

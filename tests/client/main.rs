@@ -9,6 +9,7 @@ mod clock;
 mod closing;
 mod connected_body;
 mod connecting;
+mod disconnect_headers;
 mod foreign;
 mod heart_beats;
 mod in_memory;

@@ -5,9 +5,9 @@ use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use stomp_proto::client::{
-    AckMode, AckRequest, AckToken, BeginTransaction, Connected, Deviation, EndTransaction, Event,
-    Leniency, ReceiptId, SendRequest, SubscribeRequest, SubscriptionHandle, Transaction,
-    UnsubscribeRequest,
+    AckMode, AckRequest, AckToken, BeginTransaction, Connected, Deviation, DisconnectRequest,
+    EndTransaction, Event, Leniency, ReceiptId, SendRequest, SubscribeRequest, SubscriptionHandle,
+    Transaction, UnsubscribeRequest,
 };
 use stomp_proto::codec::Limits;
 use stomp_proto::{
@@ -245,10 +245,7 @@ impl App {
                     _ => self.client.abort(end).map_err(|_| ()),
                 };
             }
-            8 if choices.below(8) == 0 => {
-                // The client handles the receipt of DISCONNECT itself.
-                let _: Result<_, _> = self.client.disconnect(self.network.now);
-            }
+            8 if choices.below(8) == 0 => self.disconnect(choices),
             9 => {
                 let id = choices.pick(&["r", "a:b", "01", "1"]);
                 let sent = self.client.send(&SendRequest::new("/queue/b").untracked_receipt(id));
@@ -257,6 +254,24 @@ impl App {
             10 => self.make_rare_call(choices),
             _ => {}
         }
+    }
+
+    /// Checks that a refused DISCONNECT has no effect. The client handles the receipt itself.
+    fn disconnect(&mut self, choices: &mut Choices<'_>) {
+        let number = |receipt: ReceiptId| receipt.to_string().parse::<u64>().unwrap();
+        let last_number = number(self.client.next_receipt());
+        let before = self.client.outbox().len();
+        let result = match choices.pick(&[None, Some("token"), Some("receipt")]) {
+            Some(name) => {
+                let request = DisconnectRequest::new().header(name, choices.pick(&["t", "t\r"]));
+                self.client.disconnect_with(&request, self.network.now)
+            }
+            None => self.client.disconnect(self.network.now),
+        };
+        assert!(!matches!(result, Err(RequestError::Full(_))));
+        assert_eq!(self.client.outbox().len() > before, result.is_ok());
+        let used = number(self.client.next_receipt()) - last_number - 1;
+        assert_eq!(used, u64::from(result.is_ok()));
     }
 
     fn make_rare_call(&mut self, choices: &mut Choices<'_>) {

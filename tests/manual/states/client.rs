@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use stomp_proto::client::{
-    AckMode, AckToken, BeginTransaction, Event, SendRequest, SubscribeRequest, SubscriptionHandle,
-    Transaction,
+    AckMode, AckToken, BeginTransaction, DisconnectRequest, Event, SendRequest, SubscribeRequest,
+    SubscriptionHandle, Transaction,
 };
 use stomp_proto::{Client, ClientConfig, Command, Frame, Limits};
 
@@ -59,6 +59,9 @@ const CALLS: &[Call<Scene>] = &[
     }),
     ("send_heart_beat", |mut scene| scene.client.send_heart_beat().is_ok()),
     ("disconnect", |mut scene| scene.client.disconnect(START).is_ok()),
+    ("disconnect_with", |mut scene| {
+        scene.client.disconnect_with(&DisconnectRequest::new(), START).is_ok()
+    }),
     ("reconnect", |mut scene| scene.client.reconnect(ClientConfig::new("/"), START).is_ok()),
 ];
 

@@ -3,7 +3,7 @@
 use core::fmt::Debug;
 use core::time::Duration;
 
-use stomp_proto::client::{AckRequest, SendRequest, SubscribeRequest};
+use stomp_proto::client::{AckRequest, DisconnectRequest, SendRequest, SubscribeRequest};
 use stomp_proto::codec::{Decoder, DecoderConfig, Scanner, Step};
 use stomp_proto::destination::{Planner, PlannerConfig};
 use stomp_proto::server::{ConnectResponse, Delivery, Event, ServerConfig};
@@ -101,6 +101,7 @@ fn requests_and_configurations_hide_credentials() {
     for (name, value) in HEADERS {
         send = send.header(name, value);
         subscribe = subscribe.header(name, value);
+        assert_hidden(DisconnectRequest::new().header(name, value));
     }
     assert_hidden(send);
     assert_hidden(&subscribe);

@@ -63,6 +63,7 @@ public_types! {
     client::ConnectCommand,
     client::Connected,
     client::Deviation,
+    client::DisconnectRequest<'static>,
     client::EndTransaction<'static>,
     client::Event,
     client::Leniency,
@@ -187,9 +188,9 @@ const NON_EXHAUSTIVE: &str = "CloseReason, DecodeErrorKind, Deviation, EncodeErr
     Stats, Subscription, UsageError";
 
 const MUST_USE: &str = "AckRequest, BeginTransaction, ClientConfig, ConnectResponder, \
-    ConnectResponse, DeliveryBuilder, EndTransaction, ErrorResponse, FrameBuilder, FrameWriter, \
-    HeaderIter, Io, Responder, SendRequest, ServerConfig, Step, SubscribeRequest, Transaction, \
-    UnsubscribeRequest";
+    ConnectResponse, DeliveryBuilder, DisconnectRequest, EndTransaction, ErrorResponse, \
+    FrameBuilder, FrameWriter, HeaderIter, Io, Responder, SendRequest, ServerConfig, Step, \
+    SubscribeRequest, Transaction, UnsubscribeRequest";
 
 const NOT_CLONE: &str = "Client, ConnectResponder, Decoder, Driver, Driver, EndTransaction, \
     Event, FrameWriter, Link, Outbox, Pair, PairEvent, Responder, Scanner, Server, SliceBuffer, \
