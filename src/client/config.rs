@@ -189,6 +189,14 @@ impl ClientConfig {
         self
     }
 
+    /// Sets [`Leniency::STRICT`] and [`MalformedHeader::Reject`]. Use this to test a server.
+    ///
+    /// `STRICT` alone still sets a malformed header line aside, such as one with an undefined
+    /// escape, which STOMP 1.1 and 1.2 make fatal.
+    pub fn strict(self) -> Self {
+        self.leniency(Leniency::STRICT).malformed_header(MalformedHeader::Reject)
+    }
+
     /// Accepts a STOMP 1.2 MESSAGE that has no `ack` header although its subscription uses the
     /// `client` or `client-individual` mode. By default such a frame ends the session.
     ///
@@ -300,6 +308,9 @@ impl Leniency {
     };
 
     /// Rejects every violation of the specification that [`Leniency`] covers.
+    ///
+    /// That does not include malformed header lines. To test a server, use
+    /// [`ClientConfig::strict`], which rejects those too.
     pub const STRICT: Self = Self {
         missing_destination: Tolerance::Refuse,
         missing_message_id: Tolerance::Refuse,

@@ -15,7 +15,8 @@ use super::name;
 /// alive. Call [`Frame::to_compact`] before storing a frame for a long time.
 ///
 /// `Debug` redacts the values of `login`, `passcode` and `authorization`, and of all custom headers
-/// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes.
+/// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes, and shows the number of
+/// [malformed lines](Self::malformed_headers) if there are any.
 ///
 /// ```
 /// use stomp_proto::{Command, Frame};
@@ -185,7 +186,8 @@ pub(crate) use frame_access;
 /// A STOMP frame that borrows from a read buffer or from a [`Frame`].
 ///
 /// `Debug` redacts the values of `login`, `passcode` and `authorization`, and of all custom headers
-/// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes.
+/// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes, and shows the number of
+/// [malformed lines](Self::malformed_headers) if there are any.
 #[derive(Clone, Copy)]
 pub struct FrameRef<'a> {
     headers: Headers<'a>,
@@ -259,10 +261,14 @@ impl Eq for FrameRef<'_> {}
 
 impl fmt::Debug for FrameRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct(self.command().as_str())
-            .field("headers", &self.headers)
-            .field("body", &DebugBody(self.body))
-            .finish()
+        let mut frame = f.debug_struct(self.command().as_str());
+        frame.field("headers", &self.headers);
+        // A malformed line has no reliable name, so a credential in it could not be redacted.
+        let malformed = self.malformed_headers().count();
+        if malformed > 0 {
+            frame.field("malformed_headers", &malformed);
+        }
+        frame.field("body", &DebugBody(self.body)).finish()
     }
 }
 

@@ -232,3 +232,19 @@ fn missing_ack_is_accepted_only_when_configured() {
         assert_eq!(deviations_of(&accepted), [MissingMessageId, MissingAck]);
     }
 }
+
+#[test]
+fn strict_config_ends_the_session_at_a_malformed_line() {
+    assert_eq!(config().strict(), strict().malformed_header(MalformedHeader::Reject));
+    let bytes = "MESSAGE\nsubscription:1\nmessage-id:m\ndestination:/queue/a\npath:C\\temp\n\n\0";
+    for version in [V1_1, V1_2] {
+        let kind = subscribed(config().strict(), version, AckMode::Auto).decode_error(bytes);
+        assert_eq!(kind, DecodeErrorKind::InvalidEscape);
+        // `Leniency::STRICT` alone sets the line aside.
+        let message = subscribed(strict(), version, AckMode::Auto).message(bytes);
+        assert_eq!(message.header("path"), None);
+        assert!(format!("{message:?}").contains("malformed_headers: 1"), "{message:?}");
+    }
+    let message = subscribed(config().strict(), V1_0, AckMode::Auto).message(bytes);
+    assert_eq!(message.header("path").as_deref(), Some("C\\temp"), "1.0 has no escapes");
+}

@@ -119,3 +119,15 @@ fn a_line_splits_at_its_first_colon() {
         }
     }
 }
+
+#[test]
+fn debug_counts_malformed_lines_only_if_there_are_any() {
+    let mut setup = Setup::of(V1_2);
+    setup.config.malformed_header = MalformedHeader::Keep;
+    let shown = |bytes: &str| format!("{:?}", setup.clone().frame(bytes));
+    assert_eq!(shown("SEND\nk:v\n\n\0"), r#"SEND { headers: {"k": "v"}, body: b"" }"#);
+    assert_eq!(
+        shown("SEND\nbroken\nk:v\npath:C\\temp\n\n\0"),
+        r#"SEND { headers: {"k": "v"}, malformed_headers: 2, body: b"" }"#
+    );
+}

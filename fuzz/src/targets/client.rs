@@ -45,10 +45,16 @@ pub fn run(input: &[u8]) {
             ..Limits::CLIENT
         });
     }
-    let is_lenient = !choices.one_in(4);
-    if !is_lenient {
-        config = config.leniency(Leniency::STRICT);
-    }
+    let strictness = match choices.below(8) {
+        3 => Strictness::StrictLeniency,
+        7 => Strictness::Strict,
+        _ => Strictness::Lenient,
+    };
+    config = match strictness {
+        Strictness::Lenient => config,
+        Strictness::StrictLeniency => config.leniency(Leniency::STRICT),
+        Strictness::Strict => config.strict(),
+    };
     let size = 1 + choices.below(32);
     assert_eq!(
         receive_all(&config, bytes.chunks(size)),
@@ -60,7 +66,7 @@ pub fn run(input: &[u8]) {
     let mut app = App {
         client,
         versions,
-        is_lenient,
+        strictness,
         network: Network::default(),
         subscriptions: Vec::new(),
         tokens: Vec::new(),
@@ -115,10 +121,18 @@ fn receive_all<'a>(
     (app.frames, app.connected, app.closed)
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Strictness {
+    Lenient,
+    /// `Leniency::STRICT`, which still keeps malformed lines.
+    StrictLeniency,
+    Strict,
+}
+
 struct App {
     client: Client<Duration>,
     versions: VersionSet,
-    is_lenient: bool,
+    strictness: Strictness,
     network: Network,
     subscriptions: Vec<SubscriptionHandle>,
     tokens: Vec<AckToken>,
@@ -136,7 +150,11 @@ impl App {
         while let Some(event) = self.client.poll_event(self.network.now) {
             assert!(!self.is_closed, "{event:?} after the last event");
             match event {
-                Event::Message(message) => self.tokens.extend(message.token()),
+                Event::Message(message) => {
+                    let malformed = message.as_frame().malformed_headers().count();
+                    assert!(self.strictness != Strictness::Strict || malformed == 0);
+                    self.tokens.extend(message.token());
+                }
                 Event::Receipt(id) => {
                     assert!(self.pending.remove(&id).is_some(), "{id}");
                     self.check_receipt_headers(&id.to_string());
@@ -170,7 +188,7 @@ impl App {
         let has_body = !connected.body().is_empty();
         let is_deviation = connected.deviations().any(|found| found == Deviation::ConnectedBody);
         assert_eq!(is_deviation, has_body && connected.version() > Version::V1_0);
-        assert!(self.is_lenient || !is_deviation);
+        assert!(self.strictness == Strictness::Lenient || !is_deviation);
         assert!(connected.as_frame().body().is_empty());
         assert!(!has_body || connected.header("content-length").is_none());
         assert!(connected.headers().into_iter().eq(connected.headers().iter()));
