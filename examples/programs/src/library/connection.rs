@@ -10,7 +10,7 @@ use stomp_proto::client::Event;
 use stomp_proto::{ClientConfig, HeartBeat};
 use stomp_tokio::Driver;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::{JoinHandle, coop};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::error::Error;
@@ -105,8 +105,6 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Sink<Request> for Connection<T> {
     type Error = Error;
 
     fn poll_ready(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        // Requests that are only queued never wait, so let the other tasks run now and then.
-        ready!(coop::poll_proceed(cx)).made_progress();
         self.shared.wakers.writer.register(cx.waker());
         self.shared.poll(State::poll_ready)
     }

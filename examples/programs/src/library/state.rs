@@ -2,7 +2,6 @@
 
 use std::task::{Context, Poll, ready};
 
-use stomp_proto::bytes::Buf;
 use stomp_proto::client::Event;
 use stomp_tokio::Driver;
 use stomp_tokio::transport::ByteStream;
@@ -50,7 +49,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
 
     pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
         ready!(self.poll_ending(cx))?;
-        if self.is_closed || self.driver.session().outbox().remaining() >= BATCH_LEN {
+        if self.is_closed || self.driver.session().outbox().len() >= BATCH_LEN {
             return self.poll_flush(cx);
         }
         Poll::Ready(Ok(()))

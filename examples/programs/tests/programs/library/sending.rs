@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use futures_util::{FutureExt, SinkExt, StreamExt, stream};
-use stomp_programs::library::{Connection, Error, Reply};
+use stomp_programs::library::{Command, Connection, Error, Reply};
 use stomp_proto::Version;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, duplex, join};
 use tokio::time::{sleep, timeout};
@@ -164,16 +164,16 @@ async fn send_reports_why_the_broker_closed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn burst_stops_after_a_failed_write_that_the_reader_found() {
-    let (mut connection, _broker, writes) = connect_recorded().await;
-    connection.feed(send("x", None).into()).await.unwrap();
-    writes.0.lock().unwrap().take();
-    assert_eq!(connection.next().now_or_never(), None);
-    // The session now discards each request, so no batch ever fills.
-    let mut count = 0;
-    while expect_wake(connection.feed(send("x", None).into())).await.is_ok() {
-        count += 1;
-        assert!(count < 1000, "the failure is not reported");
+async fn send_whose_write_fails_reports_the_brokers_last_error() {
+    let refusal = Error::Broker { message: "no".into(), receipt: None };
+    for (last_frame, error) in [("ERROR\nmessage:no\n\n\0", refusal), ("", Error::Closed)] {
+        let (mut connection, mut broker, writes) = connect_recorded().await;
+        writes.0.lock().unwrap().take();
+        broker.write(last_frame).await;
+        assert_eq!(expect_wake(connection.send(send("x", None).into())).await, Err(error.clone()));
+        // The tables are empty now, but an unknown id is not the reason.
+        let unsubscribe = Command::Unsubscribe { id: "s".into() };
+        assert_eq!(expect_wake(connection.feed(unsubscribe.into())).await, Err(Error::Closed));
+        assert_eq!(expect_wake(connection.collect::<Vec<_>>()).await, [Err(error)]);
     }
-    assert_eq!(expect_wake(connection.next()).await, Some(Err(Error::Closed)));
 }
