@@ -1,6 +1,6 @@
 //! Both ends over loopback TCP, on blocking sockets and real threads.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::mpsc;
 use std::thread;
@@ -257,6 +257,8 @@ fn reset_is_reported_as_lost() -> Outcome<()> {
 #[cfg(target_os = "linux")]
 #[test]
 fn error_frame_is_read_after_a_reset() -> Outcome<()> {
+    use std::io::{BufRead, BufReader};
+
     with_timeout(|| {
         let (near, mut far) = sockets();
         // The reset would discard bytes that Nagle's algorithm has delayed.

@@ -21,7 +21,6 @@ pub(crate) use websocket::{Access, WebSocket};
 mod tests {
     use alloc::sync::Arc;
     use core::task::{Context, Waker};
-    use core::time::Duration;
 
     use stomp_proto::codec::Limits;
     use stomp_proto::driver::{Link, Step};
@@ -29,7 +28,7 @@ mod tests {
     use stomp_proto::{Server, ServerConfig};
     use tokio::join;
     use tokio::net::{TcpListener, TcpStream};
-    use tokio::time::{Instant, timeout};
+    use tokio::time::Instant;
 
     use super::*;
     use crate::config::Protocol;
@@ -64,7 +63,10 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn socket_accepts_bytes_again_after_a_slow_reader_takes_a_few() {
+        use core::time::Duration;
+
         use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        use tokio::time::timeout;
 
         let (mut client, mut server) = sockets().await;
         socket2::SockRef::from(&client).set_recv_buffer_size(64 << 10).unwrap();

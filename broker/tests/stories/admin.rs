@@ -11,9 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::socket::Socket;
-use crate::support::{
-    Peer, TestBroker, spawn_broker, start, start_in_memory, start_with_backend, within,
-};
+use crate::support::{Peer, TestBroker, start, start_in_memory, start_with_backend, within};
 
 /// Sends an HTTP request such as `GET /queues`, and returns the status and the body.
 pub(crate) async fn request(address: SocketAddr, line: &str) -> (u16, Value) {
@@ -262,28 +260,6 @@ async fn oversized_request_head_is_cut_off() {
     // The broker closes the connection before it has read all of this.
     let all = line.repeat(100_000);
     assert!(within(stream.write_all(all.as_bytes())).await.is_err());
-}
-
-#[cfg(unix)]
-#[tokio::test]
-async fn bare_port_binds_to_loopback() {
-    let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--admin", "0"]);
-    program.address("tcp");
-    let address = program.address("http");
-    assert!(address.ip().is_loopback());
-    let (status, body) = request(address, "GET /connections").await;
-    assert_eq!((status, body), (200, json!({ "total": 0, "connections": [] })));
-    assert!(!program.terminate().contains("--admin"));
-}
-
-#[cfg(unix)]
-#[tokio::test]
-async fn non_loopback_address_logs_a_warning() {
-    let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--admin", "0.0.0.0:0"]);
-    program.address("tcp");
-    assert!(program.address("http").ip().is_unspecified());
-    let log = program.terminate();
-    assert!(log.contains("WARN") && log.contains("--admin exposes"), "{log}");
 }
 
 #[tokio::test]

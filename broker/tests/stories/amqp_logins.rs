@@ -1,11 +1,11 @@
-//! Logins to RabbitMQ, and how refusals are logged.
+//! Logins to RabbitMQ.
 
 use stomp_broker::backend::{Amqp, Backend, Channel, Login, Notice, Wanted};
 use stomp_proto::Version;
 use stomp_proto::server::ErrorResponse;
 
 use crate::amqp::{start, uri};
-use crate::support::{Wire, header, spawn_broker, within};
+use crate::support::{header, within};
 
 /// The remote address is only passed to the backend as a value. Every socket is on loopback.
 #[tokio::test]
@@ -35,52 +35,6 @@ async fn guest_is_limited_to_loopback_by_default() {
         }
         channel.close(Vec::new()).await;
     }
-}
-
-#[cfg(unix)]
-#[tokio::test]
-#[ignore = "needs RabbitMQ"]
-async fn log_explains_login_rules_and_refusals() {
-    let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--amqp", &uri()]);
-    let address = program.address("tcp");
-    let cases = [
-        (
-            "host:/",
-            "login and passcode are required",
-            "CONNECT has no login; see --allow-anonymous",
-        ),
-        ("login:secret\npasscode:secret", "access refused", "RabbitMQ does not accept this login"),
-        (
-            "login:guest\npasscode:guest\nhost:pc7",
-            "'pc7' does not exist",
-            "virtual host 'pc7' does not exist; see --ignore-host",
-        ),
-        (
-            "login:guest\npasscode:guest\nhost:stories-closed",
-            "access denied",
-            "the user has no access to virtual host",
-        ),
-    ];
-    for (lines, explanation, _) in cases {
-        let mut wire = Wire::open(address).await;
-        wire.send(&format!("CONNECT\naccept-version:1.2\n{lines}\n\n\0")).await;
-        let error = wire.receive().await;
-        assert!(
-            error.starts_with("ERROR\nmessage:Bad CONNECT") && error.contains(explanation),
-            "{error}"
-        );
-    }
-    let log = program.terminate();
-    for (_, _, reason) in cases {
-        let line = log.lines().find(|line| line.contains(&format!("login refused: {reason}")));
-        assert!(line.is_some_and(|line| line.contains("peer=127.0.0.1:")), "{log}");
-    }
-    assert!(
-        log.contains("a client without login is refused")
-            && log.contains("guest is refused except"),
-        "{log}"
-    );
-    assert!(!log.contains("secret"), "{log}");
 }
 
 /// The user `asker` may configure and read `amq.gen-*` and nothing else.

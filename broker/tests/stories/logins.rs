@@ -5,9 +5,8 @@ use std::path::PathBuf;
 
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Config, Users};
-use stomp_proto::ClientConfig;
 
-use crate::support::{Peer, TestBroker, run_script, spawn_broker, start_with_backend};
+use crate::support::{TestBroker, run_script, spawn_broker, start_with_backend};
 
 async fn start() -> TestBroker {
     let mut users = Users::default();
@@ -102,16 +101,16 @@ async fn all_invalid_logins_get_the_same_error() {
 }
 
 /// A temporary file that is removed on drop.
-struct TempFile(PathBuf);
+pub(crate) struct TempFile(PathBuf);
 
 impl TempFile {
-    fn new(name: &str, text: impl AsRef<[u8]>) -> Self {
+    pub(crate) fn new(name: &str, text: impl AsRef<[u8]>) -> Self {
         let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
         fs::write(&path, text).unwrap();
         Self(path)
     }
 
-    fn path(&self) -> &str {
+    pub(crate) fn path(&self) -> &str {
         self.0.to_str().unwrap()
     }
 }
@@ -120,86 +119,6 @@ impl Drop for TempFile {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.0);
     }
-}
-
-const NO_USERS_WARNING: &str = "any login is accepted";
-
-#[cfg(unix)]
-#[tokio::test]
-async fn users_come_from_the_command_line_and_from_a_file() {
-    let file = TempFile::new("users", "# ours\n\nbob:in the file\n");
-    let users = ["--user", "alice:on the line", "--user", "carol:c:c", "--users", file.path()];
-    let program = spawn_broker(&[&["--tcp", "127.0.0.1:0", "--log", "trace"], &users[..]].concat());
-    let address = program.address("tcp");
-    for (login, passcode, is_accepted) in [
-        ("alice", "on the line", true),
-        ("carol", "c:c", true),
-        ("bob", "in the file", true),
-        ("bob", "on the line", false),
-        ("# ours", "", false),
-    ] {
-        let config = ClientConfig::new("h").login(login).passcode(passcode);
-        let peer = Peer::try_connect(address, config).await;
-        assert_eq!(peer.is_some(), is_accepted, "{login} {passcode}");
-    }
-    assert!(Peer::try_connect(address, ClientConfig::new("h")).await.is_none());
-    let log = program.terminate();
-    for secret in ["on the line", "in the file", "c:c", "alice", "carol", "bob"] {
-        assert!(!log.contains(secret), "{log}");
-    }
-    assert!(log.contains("connected") && !log.contains(NO_USERS_WARNING), "{log}");
-    let reason = r#"reason=session closed by the application: "Bad CONNECT""#;
-    assert_eq!(log.matches(reason).count(), 3, "{log}");
-    for cause in ["the passcode is wrong", "there is no such user", "CONNECT has no login"] {
-        assert_eq!(
-            log.matches(&format!("login refused: {cause} peer=127.0.0.1:")).count(),
-            1,
-            "{log}"
-        );
-    }
-}
-
-#[cfg(unix)]
-#[tokio::test]
-async fn user_file_accepts_editor_formats_and_warns_of_suspicious_lines() {
-    let text = "\u{feff}alice:a\n \t\n  # ours\nbob:b \nzoe\u{308}:c\nren\u{e9}:d";
-    for bytes in [
-        text.as_bytes().to_vec(),
-        text.replace('\n', "\r\n").into_bytes(),
-        text.replace('\n', "\r").into_bytes(),
-        text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-    ] {
-        let file = TempFile::new("saved-users", bytes);
-        let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--users", file.path()]);
-        let address = program.address("tcp");
-        for (login, passcode, is_accepted) in [
-            ("alice", "a", true),
-            ("bob", "b ", true),
-            ("bob", "b", false),
-            ("ren\u{e9}", "d", true),
-        ] {
-            let config = ClientConfig::new("h").login(login).passcode(passcode);
-            assert_eq!(Peer::try_connect(address, config).await.is_some(), is_accepted, "{login}");
-        }
-        let log = program.terminate();
-        assert!(
-            log.contains("line 4 of the user file: the passcode begins or ends with whitespace"),
-            "{log}"
-        );
-        assert!(log.contains("line 5 of the user file: the name has a combining accent"), "{log}");
-        assert_eq!(log.matches(" of the user file: ").count(), 2, "{log}");
-    }
-}
-
-#[cfg(unix)]
-#[tokio::test]
-async fn warns_that_any_login_is_accepted_without_users() {
-    let program = spawn_broker(&["--tcp", "127.0.0.1:0"]);
-    let config = ClientConfig::new("h").login("anybody").passcode("anything");
-    assert!(Peer::try_connect(program.address("tcp"), config).await.is_some());
-    let log = program.terminate();
-    assert!(log.contains("WARN") && log.contains(NO_USERS_WARNING), "{log}");
 }
 
 #[tokio::test]

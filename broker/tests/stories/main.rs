@@ -10,6 +10,7 @@
 
 extern crate alloc;
 
+mod access_options;
 mod admin;
 mod amqp;
 mod amqp_connection;
@@ -20,6 +21,7 @@ mod amqp_logins;
 mod amqp_promises;
 #[cfg(unix)]
 mod amqp_restart;
+mod amqp_stalls;
 mod closing;
 mod fairness;
 mod isolation;
