@@ -156,6 +156,7 @@ impl<S: Session<Instant = Instant>> Driver<S> {
     /// [`complete_io`](Self::complete_io).
     ///
     /// A request can still fail with [`Ended`](crate::RequestError::Ended) if the peer is leaving.
+    /// Keep taking events then, until the result is `None`.
     pub fn next_event_or<W>(
         &mut self,
         mut work: impl FnMut() -> Option<W>,

@@ -26,7 +26,9 @@
 //! channel would overflow during a burst, although the peer keeps reading. Receive from it in another
 //! branch of `select!`, and queue each item at once. Pass it as work only when the outbox is near
 //! `max_outbox_len`, which bounds the memory of each connection. End the session if a frame is refused
-//! as [`Full`](crate::RequestError::Full), or if the channel reports lost items. The
+//! as [`Full`](crate::RequestError::Full), or if the channel reports lost items. If it is refused as
+//! [`Ended`](crate::RequestError::Ended), drop the item and keep taking events: the peer is leaving, and
+//! ending the session would discard its last requests. The
 //! [chat server](crate::guide::websocket#a-chat-server-on-axum) does this.
 //!
 //! **To wait for capacity**, pass work that is ready at once. It is returned when a frame can be
@@ -100,7 +102,8 @@ impl<S: Session, T: Transport> Driver<S, T> {
     /// peer [slows the source down](self#back-pressure). Events and work cannot starve each other.
     ///
     /// A server also polls `work` while a client that is leaving waits for receipts. It can then
-    /// still `confirm`, but `deliver` fails with [`Ended`](crate::RequestError::Ended).
+    /// still `confirm`, but `deliver` fails with [`Ended`](crate::RequestError::Ended). That is no
+    /// reason to end the session.
     pub fn poll_event_or<W>(
         &mut self,
         cx: &mut Context<'_>,

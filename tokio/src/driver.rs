@@ -129,6 +129,9 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     /// For a future that must run in any state, such as a login check or a shutdown signal, use
     /// `tokio::select!`.
     ///
+    /// Either way, a frame is refused as [`Ended`](stomp_proto::RequestError::Ended) if the peer is
+    /// leaving. Keep taking events then: ending the session would discard the peer's last requests.
+    ///
     /// # Cancel safety
     ///
     /// `work` is dropped if an event comes first, so it has to be cancel safe. Then this method is

@@ -9,7 +9,7 @@ use axum::response::{Html, Response};
 use axum::{Router, extract::State, routing::get};
 use stomp_proto::bytes::Buf;
 use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event};
-use stomp_proto::{AckMode, HeartBeat, Limits, Server, ServerConfig, Version};
+use stomp_proto::{AckMode, HeartBeat, Limits, RequestError, Server, ServerConfig, Version};
 use stomp_tokio::{Driver, Next, transport::WebSocket};
 use tokio::{net::TcpListener, sync::broadcast, time::Instant};
 
@@ -30,19 +30,22 @@ struct Chat {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1).unwrap_or("localhost:8080".into());
     let passcode = std::env::var("CHAT_PASSCODE").map_err(|_| "set CHAT_PASSCODE")?;
-    let stompjs = std::fs::read("node_modules/@stomp/stompjs/bundles/stomp.umd.js");
-    let stompjs = stompjs.map_err(|_| StatusCode::NOT_FOUND);
-    let app = Router::new()
-        .route("/", get(Html(include_str!("../chat.html"))))
-        .route("/stomp.js", get(([(CONTENT_TYPE, "text/javascript")], stompjs)))
-        .route("/ws", get(upgrade))
-        .with_state(Chat { passcode, posts: broadcast::Sender::new(1024) });
     let listener = TcpListener::bind(address).await?;
     println!("listening on http://{}", listener.local_addr()?);
     let configure = |socket: &mut _| {
         let _ = stomp_tokio::transport::configure_tcp(socket);
     };
-    Ok(axum::serve(axum::serve::ListenerExt::tap_io(listener, configure), app).await?)
+    Ok(axum::serve(axum::serve::ListenerExt::tap_io(listener, configure), app(passcode)).await?)
+}
+
+pub(crate) fn app(passcode: String) -> Router {
+    let stompjs = std::fs::read("node_modules/@stomp/stompjs/bundles/stomp.umd.js");
+    let stompjs = stompjs.map_err(|_| StatusCode::NOT_FOUND);
+    Router::new()
+        .route("/", get(Html(include_str!("../chat.html"))))
+        .route("/stomp.js", get(([(CONTENT_TYPE, "text/javascript")], stompjs)))
+        .route("/ws", get(upgrade))
+        .with_state(Chat { passcode, posts: broadcast::Sender::new(1024) })
 }
 
 async fn upgrade(State(chat): State<Chat>, request: WebSocketUpgrade) -> Response {
@@ -69,7 +72,9 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
     loop {
         // A broadcast channel cannot be slowed down, and overwrites its oldest posts. So they move
         // to the outbox at once, and wait in the channel only when the outbox has its backlog.
-        let next = if driver.session().outbox().remaining() < BACKLOG_LEN {
+        // After an I/O error, only the user's last posts matter, and `next_event_or` takes no work.
+        let has_backlog = driver.session().outbox().remaining() >= BACKLOG_LEN;
+        let next = if !has_backlog && driver.error().is_none() {
             tokio::select! {
                 biased;
                 post = posts.recv() => Some(Next::Work(post)),
@@ -113,9 +118,12 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
             Next::Event(Event::Closed { reason, .. }) => println!("{user:?} left: {reason}"),
             Next::Event(_) => server.fail(None, &ErrorResponse::new("not supported")),
             Next::Work(Ok((topic, post))) => {
-                let mut subscriptions = topics.iter().filter(|(_, name)| **name == topic);
-                if subscriptions.any(|(id, _)| server.deliver(*id, &post, ()).is_err()) {
-                    server.fail(None, &ErrorResponse::new("cannot deliver a post"));
+                for (id, _) in topics.iter().filter(|(_, name)| **name == topic) {
+                    match server.deliver(*id, &post, ()).map_err(|refused| refused.error) {
+                        // The user is leaving. `fail` would discard their posts in the inbox.
+                        Ok(_) | Err(RequestError::Ended) => {}
+                        Err(_) => server.fail(None, &ErrorResponse::new("cannot deliver a post")),
+                    }
                 }
             }
             Next::Work(Err(_)) => server.fail(None, &ErrorResponse::new("too far behind")),

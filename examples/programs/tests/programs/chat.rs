@@ -145,3 +145,11 @@ fn burst_beyond_the_backlog_and_the_channel_closes_a_slow_user() {
     assert!(received * 8000 > 15 << 20, "{received}");
     assert!(error.unwrap().starts_with("ERROR\nmessage:too far behind\n"));
 }
+
+#[test]
+fn post_that_overflows_the_outbox_closes_a_slow_user() {
+    // Each post makes 60 MB of deliveries.
+    let (received, error) = burst(1, 60_000, 1000);
+    assert!(received * 60_000 > 16 << 20, "{received}");
+    assert!(error.unwrap().starts_with("ERROR\nmessage:cannot deliver a post\n"));
+}
