@@ -13,7 +13,7 @@ use stomp_proto::{RequestError, ServerConfig};
 use stomp_tokio::transport::{ByteStream, Transport, configure_tcp};
 use stomp_tokio::{Activity, Driver};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 type Server = stomp_proto::Server<Instant, Option<AckToken>>;
 type Client = stomp_proto::Client<Instant>;
@@ -21,7 +21,11 @@ type Request = server::Event<Option<AckToken>>;
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 5_000, incoming: 5_000 };
-const SERVER_LIMITS: Limits = Limits { max_outbox_len: 1 << 20, ..Limits::SERVER };
+/// How long DISCONNECT waits for the next receipt. This is below `close_timeout`, so that a client
+/// that has closed its sending direction still gets an answer.
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
+// A server stops reading when its outbox is full, so the receipts of a large batch must fit there.
+const SERVER_LIMITS: Limits = Limits { max_outbox_len: 16 << 20, ..Limits::SERVER };
 // A broker relays more than a server accepts, and a message that we refused would block its queue.
 const CLIENT_LIMITS: Limits = Limits { max_outbox_len: 1 << 20, ..Limits::CLIENT };
 
@@ -138,11 +142,14 @@ async fn relay(
                     return routes.close(client.session(), broker.session(), &reason);
                 }
                 Activity::Event(client::Event::Message(event)) => message = Some(event),
-                Activity::Event(client::Event::Receipt(id)) => routes.confirm(client.session(), id)?,
+                Activity::Event(client::Event::Receipt(id)) => {
+                    routes.confirm(client.session(), broker.session(), id)?;
+                }
                 Activity::Work(event) => routes.request(client.session(), broker.session(), event)?,
                 Activity::Event(_) | Activity::Ending(CloseReason::Eof) => {}
                 Activity::Ending(reason) => return Err(format!("broker: {reason}").into()),
             },
+            () = expiry(routes.held_until) => routes.send_disconnect(broker.session()),
         }
     }
 }
@@ -156,12 +163,23 @@ async fn take<T>(slot: &mut Option<T>, is_allowed: bool) -> T {
     }
 }
 
+/// Waits until the deadline, or forever if there is none.
+async fn expiry(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
+}
+
 /// Matches the broker's receipts and messages to the client's requests and subscriptions.
 #[derive(Default)]
 struct Routes {
     receipts: HashMap<ReceiptId, Responder>,
     subscriptions: HashMap<SubscriptionHandle, SubscriptionId>,
+    has_auto_subscription: bool,
     disconnect: Option<Responder>,
+    /// While DISCONNECT is held: the time at which it is sent anyway.
+    held_until: Option<Instant>,
 }
 
 impl Routes {
@@ -177,6 +195,7 @@ impl Routes {
             Request::Subscribe { frame, responder } if frame.ack_mode() != AckMode::Client => {
                 let handle = broker.subscribe(&SubscribeRequest::relay(frame.as_frame()))?;
                 self.subscriptions.insert(handle, frame.subscription());
+                self.has_auto_subscription |= frame.ack_mode() == AckMode::Auto;
                 // Messages can come before the broker's receipt, and need a confirmed subscription.
                 client.confirm(responder);
             }
@@ -193,7 +212,7 @@ impl Routes {
             }
             Request::Disconnect { responder, .. } => {
                 self.disconnect = Some(responder);
-                broker.disconnect(Instant::now())?;
+                self.hold_or_send_disconnect(broker);
             }
             _ => return Err("not supported".into()),
         }
@@ -210,9 +229,28 @@ impl Routes {
         Some(receipt)
     }
 
-    fn confirm(&mut self, client: &mut Server, receipt: ReceiptId) -> Result<()> {
-        client.confirm(self.receipts.remove(&receipt).ok_or("unknown receipt")?);
+    fn confirm(&mut self, client: &mut Server, broker: &mut Client, id: ReceiptId) -> Result<()> {
+        client.confirm(self.receipts.remove(&id).ok_or("unknown receipt")?);
+        if self.held_until.is_some() {
+            self.hold_or_send_disconnect(broker);
+        }
         Ok(())
+    }
+
+    /// A broker may drop pending receipts and refusals at DISCONNECT, so it waits for them. With an
+    /// `auto` subscription it does not, because each message that arrives meanwhile is lost.
+    fn hold_or_send_disconnect(&mut self, broker: &mut Client) {
+        if self.receipts.is_empty() || self.has_auto_subscription {
+            self.send_disconnect(broker);
+        } else {
+            self.held_until = Some(Instant::now() + RECEIPT_TIMEOUT);
+        }
+    }
+
+    fn send_disconnect(&mut self, broker: &mut Client) {
+        self.held_until = None;
+        // This fails only if the session is ending, and then `Closed` has the reason.
+        let _ = broker.disconnect(Instant::now());
     }
 
     /// At `max_unacknowledged` a message waits for an ACK, unless the client waits for a RECEIPT.
@@ -236,8 +274,11 @@ impl Routes {
         }
     }
 
-    /// Confirms the client's DISCONNECT only if the broker has confirmed ours.
+    /// Confirms the client's DISCONNECT only if the broker has confirmed ours, and every request.
     fn close(self, client: &mut Server, broker: &Client, reason: &CloseReason) -> Result<()> {
+        if broker.is_disconnect_confirmed() && !self.receipts.is_empty() {
+            return Err(format!("broker: {} receipts are missing", self.receipts.len()).into());
+        }
         match self.disconnect {
             Some(responder) if broker.is_disconnect_confirmed() => client.confirm(responder),
             _ => return Err(format!("broker: {reason}").into()),

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 #[path = "../../src/bin/gateway.rs"]
 mod program;
 
-/// With 10 kB each, the messages exceed all buffers of the gateway.
+/// With 10 kB each, the messages exceed what the gateway buffers for a peer that is reading.
 const COUNT: usize = 300;
 const BODY_LEN: usize = 10_000;
 /// A peer misbehaves after it has read this many frames.

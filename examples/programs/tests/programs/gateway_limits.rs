@@ -1,4 +1,4 @@
-//! The gateway with a silent client, and at the limits that a driver does not check.
+//! The gateway with a silent client, and at its limits of time and capacity.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use stomp_proto::Limits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, copy, duplex, split};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::gateway::Behaviour::Fast;
+use crate::gateway::Behaviour::{Fast, Stalls};
 use crate::gateway::{broker, header, numbers, peer, serve};
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:5000,0\n\n\0";
@@ -128,6 +128,72 @@ async fn requests_wait_at_max_pending_receipts() {
     let replies = write_and_read_until_eof(client, &[CONNECT, &sends, DISCONNECT].concat()).await;
     assert!(numbers(&replies, "RECEIPT", "receipt-id").into_iter().eq(0..limit + 10));
     assert!(replies.last().unwrap().starts_with(LAST_RECEIPT));
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_waits_3_s_for_a_receipt_unless_a_subscription_is_auto() {
+    let auto = "SUBSCRIBE\nid:auto\ndestination:/q\n\n\0";
+    let missing = "ERROR\nmessage:broker\\c 1 receipts are missing\n";
+    let cases = [
+        (String::new(), 2, 2, LAST_RECEIPT),
+        (String::new(), 4, 3, missing),
+        (SUBSCRIBE.to_owned(), 2, 2, LAST_RECEIPT),
+        ([auto, SUBSCRIBE].concat(), 2, 0, missing),
+    ];
+    for (subscriptions, receipt_delay, expected_delay, expected) in cases {
+        let (client, broker_end) = start();
+        tokio::spawn(peer(broker_end, Fast, CONNECTED, move |frame, sender| {
+            let Some(receipt) = receipt_for(frame) else { return };
+            let delay = if frame.starts_with("SEND") { receipt_delay } else { 0 };
+            let sender = sender.clone();
+            tokio::spawn(async move {
+                sleep(Duration::from_secs(delay)).await;
+                let _ = sender.send(receipt);
+            });
+        }));
+        let started = Instant::now();
+        let requests = [CONNECT, &subscriptions, &send(0, 5), DISCONNECT].concat();
+        let replies = write_and_read_until_eof(client, &requests).await;
+        let case = format!("{subscriptions:?}, receipt after {receipt_delay} s: {replies:?}");
+        assert!(replies.last().unwrap().starts_with(expected), "{case}");
+        assert_eq!(started.elapsed().as_secs(), expected_delay, "{case}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_that_never_reads_is_stopped_at_16_mib_of_receipts_and_then_closed() {
+    let (mut client, broker_end) = start();
+    let broker = tokio::spawn(broker(broker_end, Fast));
+    let started = Instant::now();
+    client.write_all(CONNECT.as_bytes()).await.unwrap();
+    let frame = format!("SEND\ndestination:/q\nnumber:0\nreceipt:{}\n\n\0", "r".repeat(32 << 10));
+    let error = client.write_all(frame.repeat(600).as_bytes()).await.unwrap_err();
+    assert_eq!(started.elapsed().as_secs(), 30, "{error}");
+    let relayed = numbers(&broker.await.unwrap(), "SEND", "number").len();
+    assert!((512..530).contains(&relayed), "{relayed}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_beyond_the_outbox_wait_for_a_client_that_has_stalled() {
+    const COUNT: usize = 200;
+    let (client, broker_end) = start();
+    tokio::spawn(peer(broker_end, Fast, CONNECTED, |frame, sender| {
+        if frame.starts_with("SUBSCRIBE") {
+            let messages = deliveries(header(frame, "id").unwrap(), COUNT);
+            sender.send(messages.replace('\0', &format!("{}\0", "x".repeat(100_000)))).unwrap();
+        }
+        sender.send(receipt_for(frame).unwrap_or_default()).unwrap();
+    }));
+    let greeting = [CONNECT, SUBSCRIBE].concat();
+    let mut received = 0;
+    let frames = peer(client, Stalls(20), &greeting, |frame, sender| {
+        received += usize::from(frame.starts_with("MESSAGE"));
+        if received == COUNT {
+            sender.send(DISCONNECT.to_owned()).unwrap();
+        }
+    });
+    let frames = timeout(DEADLINE, frames).await.expect("the gateway hangs");
+    assert_eq!(count_messages(&frames), COUNT);
 }
 
 fn receipt_for(frame: &str) -> Option<String> {
