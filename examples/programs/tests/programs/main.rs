@@ -5,6 +5,7 @@ mod limits;
 mod chat;
 mod client;
 mod codec;
+mod endings;
 mod gateway;
 mod gateway_limits;
 mod hello;
