@@ -79,7 +79,7 @@ impl Subscriber for Recorder {
         event.record(&mut |field: &Field, value: &dyn Debug| {
             if EVERYTHING.with_borrow(Option::is_some) {
                 EVERYTHING.with_borrow_mut(|log| {
-                    writeln!(log.as_mut().unwrap(), "{field}={value:?}").unwrap()
+                    writeln!(log.as_mut().unwrap(), "{field}={value:?}").unwrap();
                 });
             } else if *event.metadata().level() == Level::TRACE {
                 FRAMES.with_borrow_mut(|log| log.as_mut().unwrap().push(format!("{value:?}")));
