@@ -88,7 +88,7 @@ impl Config {
     /// Sends every frame and heart-beat as a binary WebSocket message, for a server that accepts no text.
     ///
     /// Default: a message is text if it is valid UTF-8. The client receives both kinds in either case.
-    /// ActiveMQ Classic ignores binary messages, so connecting to it times out with this setting.
+    /// ActiveMQ Classic ignores binary messages, so do not use this setting with it.
     pub fn websocket_binary(mut self) -> Self {
         self.websocket.is_binary = true;
         self
