@@ -51,6 +51,8 @@ pub struct Limits {
     pub max_inbox_len: usize,
     /// The number of outgoing bytes that may wait to be written. Beyond it, requests and deliveries
     /// are refused, and a server stops reading frames. Default: 16 MiB.
+    ///
+    /// On a 32-bit target, values of 1 GiB or more are treated as one byte less than 1 GiB.
     pub max_outbox_len: usize,
     /// The maximum number of subscriptions per session, including ended ones that still have
     /// unacknowledged messages. Default: 1,024.

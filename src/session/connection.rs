@@ -13,7 +13,7 @@ use super::error::{CloseReason, LimitExceeded, LimitKind, ProtocolError};
 use super::foreign::{self, Recognised};
 use super::heart_beat::{HeartBeat, HeartBeatIntervals, HeartBeatPolicy, HeartBeatTiming};
 use super::inbox::Inbox;
-use super::outbox::Outbox;
+use super::outbox::{MAX_OUTBOX_LEN, Outbox};
 use super::timers::{Instant, LONGEST_TIMEOUT, Timer, Timers};
 use super::transit::{Transit, transfer_timeout};
 use super::{Io, Stats};
@@ -135,6 +135,7 @@ impl<I: Instant> Connection<I> {
         ] {
             *timeout = (*timeout).min(LONGEST_TIMEOUT);
         }
+        limits.max_outbox_len = limits.max_outbox_len.min(MAX_OUTBOX_LEN);
         let mut timers = Timers::new(timing, now);
         timers.start(Timer::Total, limits.connect_timeout);
         Self {

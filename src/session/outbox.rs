@@ -61,6 +61,13 @@ pub(super) const BURST: usize = 128 << 10;
 /// Like [`BURST`], for the outbox's queues, which take up to 80 bytes per frame.
 const BURST_FRAMES: usize = 1024;
 
+/// The highest `max_outbox_len` that takes effect.
+///
+/// Shared bodies take no memory, so on a 32-bit target their lengths could overflow the outbox's.
+/// The rest of the range is for the frame that crosses the limit, whose body can take half of it,
+/// and for the frames that ignore the limit.
+pub(super) const MAX_OUTBOX_LEN: usize = usize::MAX / 4;
+
 /// Enough bytes for the command and headers of most frames.
 const HEAD_CAPACITY: usize = 256;
 

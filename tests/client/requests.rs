@@ -286,6 +286,28 @@ fn full_outbox_allows_only_commit_abort_and_disconnect() {
     assert_eq!(app.client.disconnect(app.now), Ok(()));
 }
 
+/// A shared body takes no memory, so on a 32-bit target only the limit keeps the length from overflowing.
+#[test]
+fn unlimited_outbox_counts_shared_bodies_beyond_4_gib_or_is_full() {
+    let config = limited(|limits| limits.max_outbox_len = usize::MAX);
+    let mut app = ClientEnd::connected_with(config, V1_2);
+    let body = vec![0; 1 << 20];
+    let request = SendRequest::new("/q").body(body);
+    let refusal = (0..5000).find_map(|_| app.client.send(&request).err());
+    let (expected, frames) = if cfg!(target_pointer_width = "32") {
+        let limit = LimitExceeded { kind: LimitKind::OutboxBytes, max: (1 << 30) - 1 };
+        (Some(RequestError::Full(limit)), 1024)
+    } else {
+        (None, 5000)
+    };
+    assert_eq!(app.client.has_room(), expected.is_none());
+    assert_eq!(refusal, expected);
+    let frame_len = "SEND\ndestination:/q\ncontent-length:1048576\n\n\0".len() + (1 << 20);
+    assert_eq!(app.client.outbox().remaining(), frames * frame_len);
+    app.client.outbox().advance(frame_len);
+    assert_eq!(app.client.send(&request), Ok(()));
+}
+
 /// Otherwise the client would deadlock with a broker that stops reading while its own writes block.
 #[test]
 fn frames_are_read_when_the_outbox_is_full() {

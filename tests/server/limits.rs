@@ -178,6 +178,24 @@ fn the_outbox_is_full_one_byte_above_its_bound() {
     assert!(!fill(59 - frame.len()), "59 bytes");
 }
 
+/// A shared body takes no memory, so on a 32-bit target only the limit keeps the length from overflowing.
+#[test]
+fn unlimited_outbox_counts_shared_bodies_beyond_4_gib_or_is_full() {
+    let config = limited(|limits| limits.max_outbox_len = usize::MAX);
+    let mut broker = ServerEnd::connected_with(config, V1_2);
+    broker.subscribe("0", "auto");
+    let delivery = Delivery::builder("/q").body(vec![0; 1 << 20]).build();
+    let accepted = (0..5000).take_while(|_| broker.try_deliver(0, &delivery, 1).is_ok()).count();
+    assert_eq!(broker.server.outbox().remaining() >> 20, accepted);
+    if cfg!(target_pointer_width = "32") {
+        let limit = LimitExceeded { kind: LimitKind::OutboxBytes, max: (1 << 30) - 1 };
+        assert_eq!(broker.cannot_deliver(0, &delivery), RequestError::Full(limit));
+        assert_eq!((accepted, broker.server.has_room()), (1024, false));
+    } else {
+        assert_eq!((accepted, broker.server.has_room()), (5000, true));
+    }
+}
+
 #[test]
 fn unwritten_receipts_pause_frame_processing() {
     let mut broker = ServerEnd::connected_with(limited(|limits| limits.max_outbox_len = 100), V1_2);
