@@ -98,17 +98,20 @@ impl<'a> ExtraHeaders<'a> {
         relayed: &'b Frame,
         owner: Command,
     ) -> impl Iterator<Item = (usize, Header<'b>)> {
-        let mut removed = Vec::new();
+        // A flag for each position, because sorting the positions would take 2 kB of flash.
+        let mut is_removed = Vec::new();
         for entry in &self.all {
-            if let Entry::Removal(Removal::Index(index)) = entry {
-                removed.push(*index);
+            if let Entry::Removal(Removal::Index(index)) = *entry {
+                is_removed.resize(is_removed.len().max(index + 1), false);
+                if let Some(flag) = is_removed.get_mut(index) {
+                    *flag = true;
+                }
             }
         }
-        removed.sort_unstable();
         relayed.headers().iter().enumerate().filter(move |(index, header)| {
             !name::is_owned(owner, header.raw_name())
                 && !self.replaced_names().any(|name| header.name() == name)
-                && removed.binary_search(index).is_err()
+                && is_removed.get(*index) != Some(&true)
         })
     }
 
