@@ -43,6 +43,8 @@ struct Sensor {
 }
 
 impl Sensor {
+    // If this is inlined, its copies of the client stay on the caller's stack.
+    #[inline(never)]
     fn new(now: Millis) -> Result<Self, UsageError> {
         let config = ClientConfig::new("hub")
             .heart_beat(HeartBeat { outgoing: 30_000, incoming: 30_000 })
