@@ -7,7 +7,6 @@ use axum::extract::ws::{self, Message, WebSocketUpgrade};
 use axum::http::{StatusCode, header::CONTENT_TYPE};
 use axum::response::{Html, Response};
 use axum::{Router, extract::State, routing::get};
-use stomp_proto::bytes::Buf;
 use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event};
 use stomp_proto::{AckMode, HeartBeat, Limits, RequestError, Server, ServerConfig, Version};
 use stomp_tokio::{Driver, Next, transport::WebSocket};
@@ -73,7 +72,7 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
         // A broadcast channel cannot be slowed down, and overwrites its oldest posts. So they move
         // to the outbox at once, and wait in the channel only when the outbox has its backlog.
         // After an I/O error, only the user's last posts matter, and `next_event_or` takes no work.
-        let has_backlog = driver.session().outbox().remaining() >= BACKLOG_LEN;
+        let has_backlog = driver.session().outbox().len() >= BACKLOG_LEN;
         let next = if !has_backlog && driver.error().is_none() {
             tokio::select! {
                 biased;

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 enum Program {
     Chat,
     Gateway,
+    Library,
     Server,
 }
 
@@ -35,7 +36,7 @@ enum Sender {
 enum Ending {
     DisconnectAndWait,
     DisconnectAndClose,
-    /// On a WebSocket, this is a Close message.
+    /// On a WebSocket, this is a Close message. The library's caller closes the sink.
     HalfClose,
     Silence,
 }
@@ -53,7 +54,7 @@ enum Broker {
 
 use Broker::{ConfirmsDisconnectFirst, ConfirmsInOrder, GoesSilent, SendsNoReceipts};
 use Ending::{DisconnectAndClose, DisconnectAndWait, HalfClose, Silence};
-use Program::{Chat, Gateway, Server};
+use Program::{Chat, Gateway, Library, Server};
 use Sender::{FarBehind, NeverReads, ReadsAfterBatch, ReadsAsItGoes, Subscribed};
 
 #[derive(Clone, Copy, Debug)]
@@ -76,14 +77,16 @@ struct Outcome {
 
 fn table() -> Vec<Row> {
     let mut rows = Vec::new();
-    for program in [Chat, Gateway, Server] {
+    for program in [Chat, Gateway, Library, Server] {
         let mut add = |sender, ending, broker| rows.push(Row { program, sender, ending, broker });
         add(ReadsAfterBatch, DisconnectAndWait, ConfirmsInOrder);
         add(NeverReads, DisconnectAndWait, ConfirmsInOrder);
         let brokers: &[_] = match program {
             // These are the broker themselves.
             Chat | Server => &[ConfirmsInOrder],
-            Gateway => &[ConfirmsInOrder, ConfirmsDisconnectFirst, SendsNoReceipts, GoesSilent],
+            Gateway | Library => {
+                &[ConfirmsInOrder, ConfirmsDisconnectFirst, SendsNoReceipts, GoesSilent]
+            }
         };
         for ending in [DisconnectAndWait, DisconnectAndClose, HalfClose, Silence] {
             for &broker in brokers {
@@ -91,8 +94,10 @@ fn table() -> Vec<Row> {
                 add(Subscribed, ending, broker);
             }
         }
-        if program == Chat {
-            add(FarBehind, DisconnectAndClose, ConfirmsInOrder);
+        match program {
+            Chat => add(FarBehind, DisconnectAndClose, ConfirmsInOrder),
+            Library => add(NeverReads, Silence, GoesSilent),
+            Gateway | Server => {}
         }
     }
     rows
@@ -102,7 +107,8 @@ fn table() -> Vec<Row> {
 fn no_ending_loses_a_confirmed_message() {
     let mut failures = Vec::new();
     for row in table() {
-        // The server runs as a process, so it takes 15 s of real time to notice silence.
+        // The server runs as a process, so it takes real time to notice silence. `FarBehind` needs
+        // the full batch.
         let is_slow = (row.program == Server && row.ending == Silence) || row.sender == FarBehind;
         if is_slow && quick_or_full(true, false) {
             continue;
@@ -123,7 +129,7 @@ impl Row {
         }
     }
 
-    /// The receipts of a batch exceed 1 MiB in both forms, and those of any row exceed a pipe.
+    /// Pads the id, so that the receipts of a batch exceed 1 MiB in both forms of the test.
     fn receipt_id(self, number: usize) -> String {
         let width = if self.count() > 4000 { 36 } else { 500 };
         format!("{number:0width$}")
@@ -137,6 +143,7 @@ impl Row {
             match self.program {
                 Chat => programs::chat(self).await,
                 Gateway => programs::gateway(self).await,
+                Library => programs::library(self).await,
                 Server => programs::server(self).await,
             }
         };
@@ -162,6 +169,8 @@ impl Row {
             "DISCONNECT got the wrong answer"
         } else if self.awaits_answer() && has_error == is_disconnect_confirmed {
             "DISCONNECT must end in either a confirmation or an error"
+        } else if self.must_report_dead_broker() && !has_error {
+            "the sender was not told that the broker is dead"
         } else {
             return Ok(());
         };
@@ -194,8 +203,16 @@ impl Row {
         self.must_all_arrive() && are_receipts_sent && can_read && self.sender != NeverReads
     }
 
+    fn must_report_dead_broker(self) -> bool {
+        self.broker == GoesSilent && matches!(self.ending, DisconnectAndWait | Silence)
+    }
+
     fn sends_disconnect(self) -> bool {
-        matches!(self.ending, DisconnectAndWait | DisconnectAndClose)
+        match self.ending {
+            DisconnectAndWait | DisconnectAndClose => true,
+            HalfClose => self.program == Library,
+            Silence => false,
+        }
     }
 
     fn holds_disconnect(self) -> bool {
@@ -203,6 +220,6 @@ impl Row {
     }
 
     fn awaits_answer(self) -> bool {
-        self.ending == DisconnectAndWait && self.sender != NeverReads
+        self.sends_disconnect() && self.ending != DisconnectAndClose && self.sender != NeverReads
     }
 }

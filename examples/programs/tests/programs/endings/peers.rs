@@ -4,7 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, SplitSink};
-use futures_util::{SinkExt, StreamExt};
+use futures_util::{FutureExt, SinkExt, StreamExt};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::io::{BufReader, DuplexStream, WriteHalf, split};
 use tokio::task::JoinSet;
@@ -104,25 +104,34 @@ impl<O: Output> Connection<O> {
                 outcome.note(&frame);
             }
         };
-        match row.sender {
-            Sender::NeverReads | Sender::FarBehind => write.await,
-            Sender::ReadsAfterBatch => {
-                write.await;
-                read.await;
-            }
-            _ if row.ending == Ending::DisconnectAndClose => tokio::select! {
-                biased;
-                () = write => {}
-                _ = async { read.await; pending::<()>().await } => {}
-            },
-            _ => {
-                tokio::join!(write, read);
-            }
-        }
+        interleave(row.sender, write, read, row.ending != Ending::DisconnectAndClose).await;
         if row.ending == Ending::DisconnectAndClose {
             drop(self);
         }
         Outcome { arrived: arrived.await, ..outcome }
+    }
+}
+
+/// Writes and reads as `sender` does. Unless it `waits`, reading stops when writing is done.
+pub(super) async fn interleave(
+    sender: Sender,
+    write: impl Future<Output = ()>,
+    read: impl Future<Output = ()>,
+    waits: bool,
+) {
+    match sender {
+        Sender::NeverReads | Sender::FarBehind => write.await,
+        Sender::ReadsAfterBatch => {
+            write.await;
+            read.await;
+        }
+        Sender::ReadsAsItGoes | Sender::Subscribed if waits => {
+            tokio::join!(write, read);
+        }
+        Sender::ReadsAsItGoes | Sender::Subscribed => tokio::select! {
+            () = write => {}
+            () = read.then(|()| pending()) => {}
+        },
     }
 }
 
