@@ -27,6 +27,17 @@ const RELAY_OWNER: Command = Command::Message;
 /// let request = SendRequest::new("/queue/a").header("content-type", "text/plain").body("hi");
 /// ```
 ///
+/// A request borrows its destination and headers. To keep it in a variable, bind a computed value
+/// first:
+///
+/// ```
+/// # use stomp_proto::client::SendRequest;
+/// # let attempt = 2;
+/// let attempt = attempt.to_string();
+/// let request = SendRequest::new("/queue/a").header("attempt", &attempt);
+/// # drop(request);
+/// ```
+///
 /// # Headers that a request owns
 ///
 /// The following headers are reserved for the session, which writes those that the request, the

@@ -309,6 +309,10 @@ impl Tolerance {
 /// request of the same session.
 ///
 /// `Display` writes the value of the `receipt` header.
+///
+/// An id also records which client issued it. Two clients that get identical input therefore return
+/// unequal ids, although they display the same. That also applies to subscription handles, ack
+/// tokens and the events that contain them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReceiptId {
     pub(crate) number: u64,

@@ -173,3 +173,17 @@ fn debug_of_a_subscription_id_shows_its_number() {
     let ids = ServerEnd::subscribed(LENIENT, V1_2, &["auto"; 2]).subscriptions;
     assert_eq!(format!("{ids:?}"), "[SubscriptionId(1), SubscriptionId(2)]");
 }
+
+/// requirement F-013
+#[test]
+fn subscription_id_is_echoed_as_the_client_spelled_it() {
+    for version in [V1_1, V1_2] {
+        for id in ["a:b", "a\\cb"] {
+            let mut broker = ServerEnd::connected(version);
+            broker.subscribe(id, "auto");
+            broker.server.deliver(broker.subscriptions[0], &plain(), 1).unwrap();
+            let message = broker.written().concat();
+            assert!(message.starts_with(&format!("MESSAGE\nsubscription:{id}\n")), "{message:?}");
+        }
+    }
+}

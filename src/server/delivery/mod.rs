@@ -244,6 +244,10 @@ impl DeliveryBuilder {
 
     /// Sets the `message-id`. By default the session generates one, which is [not unique across
     /// sessions](Delivery#message-ids).
+    ///
+    /// The id must be unique across destinations, because a STOMP 1.0 ACK has nothing else to
+    /// identify its message. If your store numbers each queue separately, include the queue's name,
+    /// or an ACK can acknowledge another queue's message.
     pub fn message_id(mut self, message_id: &str) -> Self {
         self.message_id = Some(SharedStr::new(message_id));
         self
