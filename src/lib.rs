@@ -9,7 +9,8 @@
 //!
 //! # Example
 //!
-//! This client sends one message to the broker at `address`, such as `"localhost:61613"`.
+//! This client sends one message to the broker at `address`, such as `"localhost:61613"`, and
+//! disconnects once the broker has confirmed it.
 //!
 //! ```
 //! # #[cfg(feature = "std")] {
@@ -30,7 +31,8 @@
 //! #             server::Event::Connect { responder, .. } => {
 //! #                 driver.session().accept(responder, &ConnectResponse::new("s")).unwrap()
 //! #             }
-//! #             server::Event::Disconnect { responder, .. } => driver.session().confirm(responder),
+//! #             server::Event::Send { responder, .. }
+//! #             | server::Event::Disconnect { responder, .. } => driver.session().confirm(responder),
 //! #             _ => {}
 //! #         }
 //! #     }
@@ -41,9 +43,10 @@
 //! while let Some(event) = driver.next_event() {
 //!     match event {
 //!         Event::Connected(_) => {
-//!             driver.session().send(&SendRequest::new("/queue/a").body("hello"))?;
-//!             driver.session().disconnect(Instant::now())?;
+//!             let receipt = driver.session().next_receipt();
+//!             driver.session().send(&SendRequest::new("/queue/a").body("hello").receipt(receipt))?;
 //!         }
+//!         Event::Receipt(_) => driver.session().disconnect(Instant::now())?,
 //!         Event::Closed(reason) => assert_eq!(reason, CloseReason::Disconnected),
 //!         _ => {}
 //!     }

@@ -229,6 +229,10 @@ impl<I: Instant> Client<I> {
     ///
     /// [`CloseReason::Disconnected`](crate::CloseReason::Disconnected) alone does not prove that:
     /// it is also reported when the broker closes the connection instead of replying.
+    ///
+    /// **Received does not mean accepted.** RabbitMQ confirms DISCONNECT even if it then refuses an
+    /// earlier SEND, and never reports that. [Wait for your receipts](crate::guide::client#disconnecting)
+    /// before you disconnect, and read [`Client::unconfirmed`] afterwards.
     #[must_use]
     pub fn is_disconnect_confirmed(&self) -> bool {
         self.state.disconnect().is_some_and(|disconnect| disconnect.reply == Some(Reply::Receipt))

@@ -62,7 +62,7 @@
 //!
 //! ```
 //! use core::time::Duration;
-//! use stomp_proto::client::{AckMode, Event, SendRequest, SubscribeRequest};
+//! use stomp_proto::client::{AckMode, AckRequest, Event, SendRequest, SubscribeRequest};
 //! use stomp_proto::{Client, ClientConfig, RequestError};
 //! # fn main() -> Result<(), RequestError> {
 //! let now = Duration::ZERO;
@@ -70,9 +70,12 @@
 //! # let mut answers = [
 //! #     "CONNECTED\nversion:1.2\n\n\0",
 //! #     "MESSAGE\nsubscription:1\nmessage-id:m\nack:a\ndestination:/queue/a\n\nhi\0",
+//! #     "RECEIPT\nreceipt-id:1\n\n\0",
 //! #     "RECEIPT\nreceipt-id:2\n\n\0",
+//! #     "RECEIPT\nreceipt-id:3\n\n\0",
 //! # ].into_iter();
 //! # let mut read = |client: &mut Client<_>| client.receive(answers.next().unwrap_or("").as_bytes());
+//! let mut is_acknowledged = false;
 //! loop {
 //!     // Write the outbox, read from the socket, then:
 //!     # while client.outbox().next_frame().is_some() {}
@@ -88,8 +91,13 @@
 //!             Event::Message(message) => {
 //!                 assert_eq!(message.body(), "hi");
 //!                 if let Some(token) = message.token() {
-//!                     client.ack(&token)?;
+//!                     let receipt = client.next_receipt();
+//!                     client.ack(AckRequest::new(&token).receipt(receipt))?;
+//!                     is_acknowledged = true;
 //!                 }
+//!             }
+//!             // DISCONNECT does not wait for earlier receipts, so it follows the last one.
+//!             Event::Receipt(_) if is_acknowledged && client.unconfirmed().next().is_none() => {
 //!                 client.disconnect(now)?;
 //!             }
 //!             Event::Receipt(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}

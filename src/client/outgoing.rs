@@ -200,8 +200,13 @@ impl<I: Instant> Client<I> {
 
     /// Starts a graceful shutdown by queueing DISCONNECT with a receipt.
     ///
-    /// Further requests fail, but messages and receipts keep arriving until [`Event::Closed`]. Its
-    /// reason is one of these:
+    /// **This does not wait for the receipts of earlier requests.** RabbitMQ confirms DISCONNECT at
+    /// once, and then drops the receipts and the refusals of earlier SENDs. Wait for your receipts
+    /// first, and read [`Client::unconfirmed`] after `Closed`, as
+    /// [the guide](crate::guide::client#disconnecting) shows.
+    ///
+    /// Further requests fail, but messages and receipts can still arrive until [`Event::Closed`].
+    /// Its reason is one of these:
     ///
     /// * [`CloseReason::Disconnected`] if, after DISCONNECT was written, the broker sent the
     ///   receipt or closed the connection. [`Client::is_disconnect_confirmed`] distinguishes the

@@ -18,7 +18,8 @@ use crate::version::{Version, VersionSet};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CloseReason {
-    /// The session ended gracefully, after DISCONNECT. See also
+    /// The session ended gracefully, after DISCONNECT. A client's earlier requests can still be
+    /// [unconfirmed](crate::Client::unconfirmed). See also
     /// [`Client::is_disconnect_confirmed`](crate::Client::is_disconnect_confirmed).
     Disconnected,
     /// The peer closed the connection between two frames, without DISCONNECT.

@@ -8,17 +8,32 @@ include!("../../../examples/programs/src/guide/worker.rs");
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
 const ORDER: &str =
     "MESSAGE\nsubscription:1\nmessage-id:m7\nack:a7\ndestination:/queue/orders\n\ntea?\0";
-const DONE: &str = "RECEIPT\nreceipt-id:1\n\n\0";
+const ANSWERED: &str = "RECEIPT\nreceipt-id:1\n\n\0";
+const DONE: &str = "RECEIPT\nreceipt-id:2\n\n\0";
 
 /// What the broker has sent before it ends the connection.
-const SENT: [&[&str]; 6] = [
+const SENT: [&[&str]; 7] = [
     &[],
     &["CONNECTED\nver"],
     &[CONNECTED],
     &[CONNECTED, ORDER],
     &[CONNECTED, ORDER, "RECEIPT\nrec"],
-    &[CONNECTED, ORDER, DONE],
+    &[CONNECTED, ORDER, ANSWERED],
+    &[CONNECTED, ORDER, ANSWERED, DONE],
 ];
+
+#[test]
+fn worker_acknowledges_and_disconnects_only_after_the_receipts() {
+    let (mut client, mut worker) = after_receiving(&[CONNECTED, ORDER, &ORDER.replace('7', "8")]);
+    let mut reply = |bytes: &str| turn(&mut client, &mut worker, Duration::ZERO, bytes).unwrap();
+    let receipt = |id: u32| format!("RECEIPT\nreceipt-id:{id}\n\n\0");
+    // The second order is finished while the answer to the first is still unconfirmed.
+    assert_eq!(reply(&receipt(2)), "ACK\nid:a8\nreceipt:3\n\n\0");
+    assert_eq!(reply(&receipt(3)), "");
+    assert_eq!(reply(&receipt(1)), "ACK\nid:a7\nreceipt:4\n\n\0");
+    assert_eq!(reply(&receipt(4)), "DISCONNECT\nreceipt:5\n\n\0");
+    assert_eq!(reply(&ORDER.replace('7', "9")), "", "a late order stays with the broker");
+}
 
 #[test]
 fn worker_ends_when_the_broker_ends_its_stream() {

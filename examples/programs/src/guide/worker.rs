@@ -1,14 +1,17 @@
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use stomp_proto::bytes::Buf;
-use stomp_proto::client::{AckMode, AckRequest, Event, ReceiptId, SendRequest, SubscribeRequest};
+use stomp_proto::client::{
+    AckMode, AckRequest, AckToken, Event, ReceiptId, SendRequest, SubscribeRequest,
+};
 use stomp_proto::{Client, ClientConfig, CloseReason, Io, RequestError};
 
 /// The application: it answers orders.
 #[derive(Default)]
 struct Worker {
-    /// The receipt of the last ACK.
-    last: Option<ReceiptId>,
+    /// The orders whose answers are not confirmed yet, by the receipt of the answer.
+    answered: BTreeMap<ReceiptId, AckToken>,
     end: Option<CloseReason>,
 }
 
@@ -26,15 +29,21 @@ impl Worker {
                 client.subscribe(&orders)?;
             }
             Event::Message(order) => {
-                client.send(&SendRequest::new("/queue/answers").body("yes"))?;
+                let receipt = client.next_receipt();
+                client.send(&SendRequest::new("/queue/answers").body("yes").receipt(receipt))?;
                 if let Some(token) = order.token() {
-                    let receipt = client.next_receipt();
-                    client.ack(AckRequest::new(&token).receipt(receipt))?;
-                    self.last = Some(receipt);
+                    self.answered.insert(receipt, token);
                 }
             }
-            Event::Receipt(receipt) if self.last == Some(receipt) => client.disconnect(now)?,
-            Event::Receipt(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
+            Event::Receipt(receipt) => {
+                if let Some(token) = self.answered.remove(&receipt) {
+                    let receipt = client.next_receipt();
+                    client.ack(AckRequest::new(&token).receipt(receipt))?;
+                } else if client.unconfirmed().next().is_none() {
+                    client.disconnect(now)?;
+                }
+            }
+            Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
             Event::Closed(reason) => self.end = Some(reason),
         }
         Ok(())
@@ -51,8 +60,8 @@ fn turn(
     client.receive(bytes.as_bytes());
     while let Some(event) = client.poll_event(now) {
         match worker.handle(event, client, now) {
-            // The session has ended, and `Closed` is one of the next events.
-            Err(RequestError::Ended) => {}
+            // The session is ending, and the broker requeues each order that has no ACK.
+            Err(RequestError::Ended | RequestError::NotConnected) => {}
             handled => handled?,
         }
     }
