@@ -6,6 +6,9 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 
 #[expect(dead_code, reason = "`main` runs as a process")]
+#[path = "../examples/last_job.rs"]
+mod last_job;
+#[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/rabbitmq_stream.rs"]
 mod rabbitmq_stream;
 #[expect(dead_code, reason = "`main` runs as a process")]
@@ -22,7 +25,7 @@ use std::sync::Arc;
 
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
-use stomp_tokio::{Backoff, Client, Config, ConnectionEvent, testing};
+use stomp_tokio::{Backoff, Client, Config, ConnectionEvent, SendError, testing};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional, duplex};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
@@ -74,7 +77,11 @@ async fn answer(socket: &mut TcpStream, command: &str, reply: &str) {
 
 #[test]
 fn the_pages_show_the_examples_verbatim() {
-    let pages = concat!(include_str!("../README.md"), include_str!("../src/guide/servers.md"));
+    let pages = concat!(
+        include_str!("../README.md"),
+        include_str!("../src/guide/guide.md"),
+        include_str!("../src/guide/servers.md")
+    );
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").read_dir().unwrap();
     let examples: Vec<_> =
         files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
@@ -338,4 +345,139 @@ async fn rabbitmq_stream_resumes_without_gaps_or_duplicates() {
         assert!(client.state().sessions > 3);
     })
     .await;
+}
+
+async fn send_jobs(client: &Client, queue: &str, jobs: &[&'static str]) {
+    for job in jobs {
+        client.send(queue).body(*job).await.unwrap();
+    }
+}
+
+/// Consumes a queue up to a marker, and returns the bodies before it.
+async fn remaining_jobs(client: &Client, queue: &str) -> Vec<bytes::Bytes> {
+    let mut jobs = client.subscribe(queue).await.unwrap();
+    send_jobs(client, queue, &["marker"]).await;
+    let mut bodies = Vec::new();
+    loop {
+        let job = jobs.next().await.unwrap();
+        if job.body() == "marker" {
+            jobs.unsubscribe().await.unwrap();
+            return bodies;
+        }
+        bodies.push(job.body().clone());
+    }
+}
+
+#[tokio::test]
+async fn stopping_after_a_job_strands_none_in_memory() {
+    assert_stopping_strands_no_job(&local_url(start_broker().await), "classic").await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY"]
+async fn stopping_after_a_job_strands_none_in_rabbitmq() {
+    for server in ["RABBITMQ", "GATEWAY"] {
+        for kind in ["classic", "quorum"] {
+            assert_stopping_strands_no_job(&url(server), kind).await;
+        }
+    }
+}
+
+/// Two workers stay connected, and subscribe anew for each job.
+async fn assert_stopping_strands_no_job(url: &str, kind: &str) {
+    const JOBS: [&str; 8] = ["0", "1", "2", "3", "4", "5", "6", "7"];
+    assert_prints("last_job", url, &["task 1"]).await;
+    with_timeout(async {
+        let name = format!("/queue/last-job-{}", fastrand::u64(..));
+        let queue = format!("/amq{name}");
+        let client = Client::connect(url).await.unwrap();
+        let declare = client.subscribe(name).header("x-queue-type", kind);
+        declare.await.unwrap().unsubscribe().await.unwrap();
+        send_jobs(&client, &queue, &JOBS).await;
+
+        let workers = [Client::connect(url).await.unwrap(), Client::connect(url).await.unwrap()];
+        for round in JOBS.chunks(2) {
+            let mut busy = Vec::new();
+            for (worker, expected) in workers.iter().zip(round) {
+                let mut jobs = last_job::subscribe(worker, &queue).await.unwrap();
+                let job = jobs.next().await.unwrap();
+                assert_eq!(job.body(), expected, "{url} {kind}");
+                // A job that was returned once would be stranded the next time.
+                assert_ne!(job.header("redelivered").as_deref(), Some("true"), "{url} {kind}");
+                busy.push((worker, jobs, job));
+            }
+            for (worker, jobs, job) in busy {
+                last_job::stop_after(worker, jobs, &job).await.unwrap();
+            }
+        }
+        for worker in workers {
+            assert_eq!(worker.state().sessions, 1);
+            worker.disconnect().await;
+        }
+        assert_eq!(remaining_jobs(&client, &queue).await, [""; 0], "{url} {kind}");
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY, and the queues of tests/interop"]
+async fn stopping_after_a_job_lets_the_standby_continue_in_order() {
+    for server in ["RABBITMQ", "GATEWAY"] {
+        for kind in ["classic", "quorum"] {
+            // stomp-broker treats a quorum queue differently once it has seen a redelivery.
+            for redelivers in [false, true] {
+                let queue = format!("/amq/queue/single-active-{kind}");
+                with_timeout(assert_standby_continues(&url(server), &queue, redelivers)).await;
+            }
+        }
+    }
+}
+
+async fn assert_standby_continues(url: &str, queue: &str, redelivers: bool) {
+    let active = Client::connect(url).await.unwrap();
+    let standby = Client::connect(url).await.unwrap();
+    let mut jobs = last_job::subscribe(&active, queue).await.unwrap();
+    send_jobs(&active, queue, &["0"]).await;
+    let mut job = jobs.next().await.unwrap();
+    if redelivers {
+        job.nack().await.unwrap();
+        job = jobs.next().await.unwrap();
+    }
+    send_jobs(&active, queue, &["1", "2", "3"]).await;
+    let mut later = standby.subscribe(queue).await.unwrap();
+
+    last_job::stop_after(&active, jobs, &job).await.unwrap();
+    active.disconnect().await;
+    for expected in ["1", "2", "3"] {
+        assert_eq!(later.next().await.unwrap().body(), expected, "{url} {queue}");
+    }
+    later.unsubscribe().await.unwrap();
+    assert_eq!(remaining_jobs(&standby, queue).await, [""; 0], "{url} {queue}");
+    standby.disconnect().await;
+}
+
+/// In the virtual host `full-queues`, both of the worker's output queues hold one message.
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY, and the policies of tests/interop"]
+async fn the_worker_moves_a_job_whose_result_queue_is_full_or_exits_without_losing_it() {
+    for server in ["RABBITMQ", "GATEWAY"] {
+        let url = url(server).replace("%2F", "full-queues");
+        let client = Client::connect(&url).await.unwrap();
+        send_jobs(&client, "/queue/jobs", &["done", "moved", "kept"]).await;
+        // With this back-off, ten lost sessions take less than the 30 s of the default one.
+        let delay = Duration::from_millis(5);
+        let backoff = Backoff { first: delay, longest: delay, ..Backoff::default() };
+        let config = Config::new(url.parse().unwrap()).backoff(backoff);
+        let error = with_timeout(worker::work(config)).await.unwrap_err();
+        match (server, error.downcast_ref()) {
+            ("RABBITMQ", Some(SendError::Unknown { .. }))
+            | ("GATEWAY", Some(SendError::Rejected { .. })) => {}
+            _ => panic!("{server}: {error}"),
+        }
+        for (queue, body) in [("results", "DONE"), ("jobs.failed", "moved"), ("jobs", "kept")] {
+            let mut messages = client.subscribe(format!("/queue/{queue}")).await.unwrap();
+            assert_eq!(with_timeout(messages.next()).await.unwrap().body(), body, "{server}");
+        }
+        client.disconnect().await;
+    }
 }

@@ -25,6 +25,8 @@ CLOSED_HOST = "stories-closed"
 ESCAPED_LOGIN = ("es:caped", r"pa:ss\c")
 # The contract suite selects one of these by the end of a queue's name, because STOMP cannot declare it.
 DELIVERY_LIMITS = (1, 2, 5, 20)
+# For the recipes: in this virtual host, the worker's output queues refuse a second message.
+FULL_HOST = "full-queues"
 
 # On a busy machine, schedulers that spin make every start many times slower.
 NO_SPINNING = "+sbwt none +sbwtdcpu none +sbwtdio none"
@@ -123,15 +125,23 @@ def rabbitmq(folder, ports):
 
 
 def _definitions():
-    """The users, virtual hosts and policies that a node starts with."""
+    """The users, virtual hosts, queues and policies that a node starts with."""
     users = ("guest", "guest"), ESCAPED_LOGIN, ("asker", "asker")
     permissions = [
-        *(("guest", host, ".*") for host in ("/", *OPEN_HOSTS)),
+        *(("guest", host, ".*") for host in ("/", *OPEN_HOSTS, FULL_HOST)),
         (ESCAPED_LOGIN[0], "/", ".*"),
         ("asker", "/", r"^amq\.gen-"),
     ]
+    one_message = {
+        "vhost": FULL_HOST,
+        "name": "one-message",
+        "pattern": r"^(results|jobs\.failed)$",
+        "apply-to": "queues",
+        "priority": 0,
+        "definition": {"max-length": 1, "overflow": "reject-publish"},
+    }
     return {
-        "vhosts": [{"name": host} for host in ("/", *OPEN_HOSTS, CLOSED_HOST)],
+        "vhosts": [{"name": host} for host in ("/", *OPEN_HOSTS, FULL_HOST, CLOSED_HOST)],
         "users": [{"name": name, "password": password, "tags": []} for name, password in users],
         "permissions": [
             {"user": user, "vhost": host, "configure": names, "read": names, "write": ".*"}
@@ -147,6 +157,17 @@ def _definitions():
                 "definition": {"delivery-limit": limit},
             }
             for limit in DELIVERY_LIMITS
+        ] + [one_message],
+        # Neither STOMP nor a policy can give a queue a single active consumer.
+        "queues": [
+            {
+                "vhost": "/",
+                "name": f"single-active-{kind}",
+                "durable": True,
+                "auto_delete": False,
+                "arguments": {"x-queue-type": kind, "x-single-active-consumer": True},
+            }
+            for kind in ("classic", "quorum")
         ],
     }
 

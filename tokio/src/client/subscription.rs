@@ -55,6 +55,8 @@ pub struct Subscribe<'a> {
 /// * messages that a quorum queue has delivered before, because a NACK can count against its
 ///   [delivery limit](crate::guide#delivery-limits). If that limit is 1, the queue deletes a
 ///   returned message unless its next delivery is acknowledged.
+///
+/// To have nothing to return, [stop after a job](crate::guide#stopping-after-a-job).
 pub struct Subscription {
     messages: Arc<MessageQueue>,
     claim: Claim,

@@ -1,0 +1,32 @@
+//! Does one job, and leaves all later ones in the queue.
+use stomp_tokio::{AckMode, Client, Config, Error, Message, Subscription};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let client = Config::recommended(url.parse()?).connect().await?;
+    client.send("/queue/tasks").body("task 1").await?;
+
+    let mut jobs = subscribe(&client, "/queue/tasks").await?;
+    let job = jobs.next().await.ok_or("subscription ended")?;
+    println!("{:?}", job.body()); // Finish the job first: the next one can start elsewhere.
+    stop_after(&client, jobs, &job).await?;
+    client.disconnect().await;
+    Ok(())
+}
+
+pub(crate) async fn subscribe(client: &Client, queue: &str) -> Result<Subscription, Error> {
+    client.subscribe(queue).ack_mode(AckMode::ClientIndividual).prefetch(1).await
+}
+
+/// Acknowledges the last job without letting another one in.
+pub(crate) async fn stop_after(
+    client: &Client,
+    jobs: Subscription,
+    last: &Message,
+) -> Result<(), Error> {
+    let transaction = client.begin().await?;
+    transaction.ack(last).await?;
+    jobs.unsubscribe().await?;
+    transaction.commit().await
+}
