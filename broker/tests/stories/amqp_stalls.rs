@@ -82,7 +82,7 @@ async fn paused_auto_subscriber_survives_the_consumer_timeout() {
 }
 
 /// Sends `frames` and DISCONNECT while quorum queues can commit nothing, as on a slow disk.
-async fn disconnect_during_stall(mut worker: Wire, frames: &str) {
+pub(crate) async fn disconnect_during_stall(mut worker: Wire, frames: &str) {
     rabbitmqctl("eval 'sys:suspend(ra_log_wal).'").await;
     worker.send(&format!("{frames}DISCONNECT\nreceipt:r\n\n\0")).await;
     rabbitmqctl("eval 'timer:sleep(500), sys:resume(ra_log_wal).'").await;
@@ -91,7 +91,11 @@ async fn disconnect_during_stall(mut worker: Wire, frames: &str) {
 
 /// Sends numbered jobs to the quorum queue `a`, and subscribes. Returns the connection, and an
 /// ACK frame for each prefetched job.
-async fn quorum_worker(broker: &TestBroker, jobs: usize, prefetch: usize) -> (Wire, Vec<String>) {
+pub(crate) async fn quorum_worker(
+    broker: &TestBroker,
+    jobs: usize,
+    prefetch: usize,
+) -> (Wire, Vec<String>) {
     let mut worker = connected(broker).await;
     let sends = (0..jobs).map(|job| format!("SEND\ndestination:/amq/queue/a\nn:{job}\n\n\0"));
     worker.send(&sends.collect::<Vec<_>>().concat()).await;
@@ -112,7 +116,7 @@ async fn declare_through_broker(broker: &TestBroker) {
 }
 
 /// Returns the numbers of the next jobs in the queue `a`.
-async fn next_jobs(broker: &TestBroker, count: usize) -> Vec<usize> {
+pub(crate) async fn next_jobs(broker: &TestBroker, count: usize) -> Vec<usize> {
     let mut worker = connected(broker).await;
     worker.request("SUBSCRIBE\nid:0\ndestination:/amq/queue/a\nreceipt:r\n\n\0").await;
     let mut jobs = Vec::new();

@@ -15,6 +15,8 @@ mod admin;
 mod amqp;
 mod amqp_connection;
 mod amqp_hosts;
+#[cfg(unix)]
+mod amqp_last_frames;
 mod amqp_limits;
 mod amqp_load;
 mod amqp_logins;
