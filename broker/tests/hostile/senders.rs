@@ -1,5 +1,8 @@
 //! Many sessions at once, each of which sends a large message.
 
+use std::panic::resume_unwind;
+use std::thread::{self, ScopedJoinHandle};
+
 use crate::attack::{Attack, distinct};
 use crate::peer::Peer;
 use crate::queues::fill_queue;
@@ -40,10 +43,17 @@ pub(crate) const ATTACKS: &[Attack] = &[
             let frames = fill_queue(target) + &"a:b\n".repeat(20_000);
             let bytes = message(TEXT, frames.as_bytes());
             let mut peers: Vec<_> = (0..SIZE).map(|_| login(target)).collect();
-            for peer in &mut peers {
-                peer.send(&bytes);
-            }
-            distinct(peers.iter_mut().map(refused))
+            // The broker waits only 5 s for the answer to a Close frame. Answering in turn takes
+            // longer on a busy machine, and a late answer can reset the connection.
+            thread::scope(|scope| {
+                let mut readers = Vec::new();
+                for peer in &mut peers {
+                    peer.send(&bytes);
+                    readers.push(scope.spawn(|| refused(peer)));
+                }
+                let results = readers.into_iter().map(ScopedJoinHandle::join);
+                distinct(results.map(|result| result.unwrap_or_else(|panic| resume_unwind(panic))))
+            })
         },
     },
     Attack {

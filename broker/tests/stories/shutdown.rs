@@ -1,15 +1,17 @@
 //! Shutdown of the broker and of a session, and failure to bind a port.
 
+use core::time::Duration;
+
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Broker, Config, Protocol};
-use stomp_proto::CloseReason;
 use stomp_proto::client::{Event, SendRequest, SubscribeRequest};
+use stomp_proto::{ClientConfig, CloseReason, Limits};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::socket::Socket;
-use crate::support::start;
+use crate::support::{Peer, start};
 
 #[tokio::test]
 async fn shutdown_sends_an_error_on_every_connection() {
@@ -51,11 +53,18 @@ async fn disconnect_waits_for_receipts_while_messages_arrive() {
     let broker = start().await;
     let mut sender = broker.client().await;
     for number in 0..2000 {
-        let body = number.to_string();
-        sender.session().send(&SendRequest::new("/queue/a").body(body)).unwrap();
+        let request = SendRequest::new("/queue/a").body(number.to_string());
+        // On a busy machine, RabbitMQ needs longer for all of them than DISCONNECT waits.
+        if number % 100 == 99 {
+            sender.request(request).await;
+        } else {
+            sender.session().send(&request).unwrap();
+        }
     }
     sender.disconnect().await;
-    let mut peer = broker.client().await;
+    // Its receipts can follow all of the messages.
+    let limits = Limits { disconnect_timeout: Duration::from_secs(60), ..Limits::CLIENT };
+    let mut peer = Peer::connect(broker.tcp, ClientConfig::new("/").limits(limits)).await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     let receipt = peer.session().next_receipt();
     peer.session().send(&SendRequest::new("/queue/there").receipt(receipt)).unwrap();
