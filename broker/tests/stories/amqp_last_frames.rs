@@ -68,11 +68,12 @@ impl Row {
     }
 }
 
-/// Receives a job. Returns its number and its ACK frame.
-async fn receive_job(worker: &mut Wire) -> (usize, String) {
-    let job = worker.receive().await;
-    let ack = format!("ACK\nid:{}\n\n\0", header(&job, "ack").unwrap());
-    (header(&job, "n").unwrap().parse().unwrap(), ack)
+fn number(job: &str) -> usize {
+    header(job, "n").unwrap().parse().unwrap()
+}
+
+fn ack_frame(job: &str) -> String {
+    format!("ACK\nid:{}\n\n\0", header(job, "ack").unwrap())
 }
 
 /// Starts a broker whose queue has the jobs `0..count`.
@@ -89,9 +90,9 @@ async fn start_with_jobs(
         send_jobs(&broker, QUEUE, 1).await;
         let mut worker = connected(&broker).await;
         worker.send(&subscribe_frame(0, QUEUE, Some(1))).await;
-        let (_, ack) = receive_job(&mut worker).await;
+        let ack = ack_frame(&worker.receive().await);
         worker.send(&format!("N{ack}")).await;
-        let (_, ack) = receive_job(&mut worker).await;
+        let ack = ack_frame(&worker.receive().await);
         worker.request(&format!("{ack}DISCONNECT\nreceipt:r\n\n\0")).await;
     }
     send_jobs(&broker, QUEUE, count).await;
@@ -103,13 +104,13 @@ async fn jobs_of_standby(row: &Row, queue_type: (&str, bool), count: usize) -> V
     let broker = start_with_jobs(queue_type, true, 5).await;
     let mut active = connected(&broker).await;
     row.subscribe(&mut active).await;
-    let (_, ack) = receive_job(&mut active).await;
+    let ack = ack_frame(&active.receive().await);
     let mut standby = connected(&broker).await;
     standby.request(&format!("SUBSCRIBE\nid:0\ndestination:{QUEUE}\nreceipt:r\n\n\0")).await;
     row.finish(&mut active, &ack).await;
     let mut jobs = Vec::new();
     for _ in 0..count {
-        jobs.push(header(&standby.receive().await, "n").unwrap().parse().unwrap());
+        jobs.push(number(&standby.receive().await));
     }
     assert_eq!(standby.request("DISCONNECT\nreceipt:r\n\n\0").await, [""; 0], "{row:?}");
     jobs
@@ -139,9 +140,10 @@ async fn workers_that_stay_connected_leave_every_later_job_to_the_other() {
             for expected in 0..JOBS {
                 let worker = &mut workers[expected % 2];
                 row.subscribe(worker).await;
-                let (job, ack) = receive_job(worker).await;
-                assert_eq!(job, expected, "{row:?} {queue_type:?}");
-                row.finish(worker, &ack).await;
+                let job = worker.receive().await;
+                assert_eq!(number(&job), expected, "{row:?} {queue_type:?}");
+                assert_eq!(header(&job, "redelivered"), Some("false"), "{row:?} {queue_type:?}");
+                row.finish(worker, &ack_frame(&job)).await;
             }
             for mut worker in workers {
                 worker.request("DISCONNECT\nreceipt:r\n\n\0").await;
