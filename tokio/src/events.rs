@@ -32,7 +32,11 @@ pub struct State {
     /// frame of the last session. It is `false` until the status is [`Status::Closed`].
     ///
     /// It stays `false` if there was no session to end, or if the broker closed the connection instead of
-    /// replying. Neither changes [`last_error`](Self::last_error).
+    /// replying, as RabbitMQ's WebSocket plugin does if messages arrive during DISCONNECT. Neither changes
+    /// [`last_error`](Self::last_error).
+    ///
+    /// It proves nothing about earlier sessions. [`flush`](crate::Client::flush) reports frames that one of
+    /// them left unwritten.
     ///
     /// Received does not mean accepted: RabbitMQ can confirm DISCONNECT before it refuses a message to a
     /// missing exchange. To learn the outcome of a message, request its [receipt](crate::Config::receipts).

@@ -213,6 +213,9 @@ impl<'a> Subscribe<'a> {
     /// Sets how many bytes of messages are buffered beyond the [`capacity`](Self::capacity) while
     /// the client has to keep reading for other calls. The default is 64 MiB.
     ///
+    /// Allow at least 512 KiB. While a call waits, one read can add 64 KiB of messages, and each
+    /// counts about 250 bytes more than its headers and body.
+    ///
     /// If more arrive, the client first discards buffered messages of earlier sessions, which are
     /// [stale](Message::is_stale), and logs a warning. A queue delivers them again; a topic does
     /// not. If that is not enough, it unsubscribes. The subscription returns what it has and ends with
