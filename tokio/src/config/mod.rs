@@ -75,10 +75,11 @@ pub enum Resend {
     /// The message is resent after the reconnect, so the broker may receive it twice. This has no effect on
     /// a message without a [receipt](Config::receipts).
     ///
-    /// A message that ends each session does not multiply the others: it makes the broker store them
-    /// at most four times. While messages of two lost sessions remain, each session starts with one
-    /// pending message, and admits one more for every four confirmations, up to 64. Messages of three
-    /// lost sessions are sent one at a time. So if you raise [`max_pending`](Config::max_pending), let
+    /// If one message keeps ending the session, each other message arrives at most four times.
+    ///
+    /// While messages of two lost sessions remain, each session starts with one pending message, and
+    /// admits one more for every four confirmations, up to 64. Messages of three lost sessions are sent
+    /// one at a time. So if you raise [`max_pending`](Config::max_pending), let
     /// [`receipt_timeout`](Config::receipt_timeout) cover one more round trip for every 64 messages.
     ///
     /// The sender still gets `Unknown` if the message itself may be what ends the sessions:

@@ -168,7 +168,7 @@ guarantees! {
     reconnecting::redelivery_loop_backs_off: "The back-off grows although each session redelivers",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     reconnecting::resending_stores_few_copies:
-        "`AtLeastOnce` stores at most four copies beside a message that ends each session",
+        "With `AtLeastOnce`, if one message keeps ending the session, each other message arrives at most four times",
         Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     reconnecting::prefetch_prevents_overflow_after_reconnects: "With `prefetch`, reconnects cause no `Overflow`",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
