@@ -242,6 +242,8 @@ async fn refusal_is_shown_unless_it_repeats_a_parameter_in_any_encoding() {
     }
     let fixed = Config::new("ws://a/ws?t=ab%2Fcd%2F0123".parse().unwrap());
     assert!(error_after(fixed, &unauthorized("bad ab/cd/0123")).await.ends_with("Unauthorized"));
+    let link = Config::new("ws://a/ws?back=https%3A%2F%2Fapp.test".parse().unwrap());
+    assert!(error_after(link, &unauthorized("see https://id.test")).await.contains("id.test"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -273,11 +275,30 @@ async fn redirect_is_shown_unless_its_path_repeats_a_parameter() {
 
 #[tokio::test(start_paused = true)]
 async fn close_reason_is_shown_unless_it_repeats_a_token() {
-    for (reason, shown) in
-        [("expired", "expired"), ("hush/1 expired", "<redacted>"), ("eyJhbGciOi", "<redacted>")]
-    {
-        let config = with_query("ws://a", &[("t", "hush/1")]);
-        let (config, mut peer) = Peer::attach(config.websocket_header("Cookie", "k=eyJhbGciOi"));
+    for (reason, is_shown) in [
+        ("expired", true),
+        ("hush/1 expired", false),
+        ("eyJhbGciOi", false),
+        ("bad ab/cd/01...", false),
+        ("bad ab%2Fcd%2F0123", false),
+        ("bad dXNlcjpw", false),
+        ("bad live_key_4711", false),
+        // The request has these words too, but they are not tokens.
+        ("access_token expired", true),
+        ("JSESSIONID expired", true),
+        ("live_key_ is a prefix", true),
+        ("production is down", true),
+        ("origin https://app.test is not allowed", true),
+        ("v12.stomp is required", true),
+    ] {
+        let url = "ws://a?access_token=ab%2Fcd%2F0123&tenant=production";
+        let config = with_query(url, &[("t", "hush/1")])
+            .websocket_header("Cookie", "k=eyJhbGciOi; JSESSIONID=1")
+            .websocket_header("Authorization", "Basic dXNlcjpwdw==")
+            .websocket_header("X-Key", "live_key_4711")
+            .websocket_header("Origin", "https://app.test")
+            .websocket_header(PROTOCOL, "v12.stomp");
+        let (config, mut peer) = Peer::attach(config);
         let (result, ()) = tokio::join!(config.connect(), async {
             let mut socket = accept_async(peer.stream().await).await.unwrap();
             socket.next().await.unwrap().unwrap();
@@ -285,8 +306,9 @@ async fn close_reason_is_shown_unless_it_repeats_a_token() {
             socket.close(Some(close)).await.unwrap();
         });
         let error = result.unwrap_err();
+        let shown = if is_shown { reason } else { "<redacted>" };
         assert!(error.to_string().ends_with(&format!("closed with 1008 {shown:?}")), "{error}");
-        assert_eq!(format!("{error:?}").contains(reason), reason == shown);
+        assert_eq!(format!("{error:?}").contains(reason), is_shown);
     }
 }
 

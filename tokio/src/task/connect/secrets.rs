@@ -15,6 +15,8 @@ const MIN_TOKEN_LEN: usize = 8;
 pub(super) struct Secrets {
     /// The URL's query, and the start of each long word in it or in a header.
     words: Vec<String>,
+    /// The start of each value in the query or in a header that [looks like a token](token_start).
+    tokens: Vec<String>,
     /// The values that count as tokens however short they are, [normalized](normalize).
     values: Vec<Vec<u8>>,
 }
@@ -25,16 +27,19 @@ impl Secrets {
         headers: &[(String, String)],
         parameters: &[(String, String)],
     ) -> Self {
-        let mut secrets = Self { words: Vec::new(), values: Vec::new() };
+        let mut secrets = Self { words: Vec::new(), tokens: Vec::new(), values: Vec::new() };
         if let Some((_, query)) = url.split_once('?').filter(|(_, query)| !query.is_empty()) {
             secrets.words.push(query.to_owned());
             secrets.add_words(query);
-            secrets.add_words(&percent_decode_str(query).decode_utf8_lossy());
+            secrets.add_tokens(query);
+            secrets.add_tokens(&percent_decode_str(query).decode_utf8_lossy());
         }
         for (name, value) in headers {
             secrets.add_words(value);
             if name.eq_ignore_ascii_case("sec-websocket-protocol") {
                 secrets.add_subprotocols(value);
+            } else {
+                secrets.add_tokens(value);
             }
         }
         for (_, value) in parameters {
@@ -48,6 +53,15 @@ impl Secrets {
         let words = text.split([' ', ',', ';', '&', '=']);
         let starts = words.filter_map(|word| word.get(..MIN_TOKEN_LEN));
         self.words.extend(starts.map(str::to_owned));
+    }
+
+    fn add_tokens(&mut self, text: &str) {
+        for item in text.split([' ', ',', ';', '&']) {
+            // A trailing `=` is the padding of Base64, and does not follow a name.
+            let item = item.trim_end_matches('=');
+            let value = item.split_once('=').map_or(item, |(_, value)| value);
+            self.tokens.extend(token_start(value).map(str::to_owned));
+        }
     }
 
     /// Browsers cannot set headers, so some servers take a token as a subprotocol.
@@ -67,9 +81,14 @@ impl Secrets {
         }
     }
 
-    /// Returns whether `text` repeats the URL's query, or anything in the request that may be a token.
+    /// Returns whether `text` repeats the URL's query, a long word of the request, or a token.
+    pub(super) fn repeats_request(&self, text: &str) -> bool {
+        self.words.iter().any(|word| text.contains(word)) || self.repeats_token(text)
+    }
+
+    /// Returns whether `text` repeats a token. Names and ordinary words of the request do not count.
     pub(super) fn repeats_token(&self, text: &str) -> bool {
-        self.words.iter().any(|word| text.contains(word)) || self.repeats_value(text)
+        self.tokens.iter().any(|token| text.contains(token)) || self.repeats_value(text)
     }
 
     /// Returns whether `text` repeats a short value or a part of a long one, encoded or decoded.
@@ -83,6 +102,14 @@ impl Secrets {
             .iter()
             .any(|value| value.windows(value.len().min(MIN_TOKEN_LEN)).any(is_repeated))
     }
+}
+
+/// Returns the shortest start of `value` that is long enough for a token and is not an ordinary
+/// word: it has a digit or a capital letter after its first character.
+fn token_start(value: &str) -> Option<&str> {
+    let is_unusual = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_uppercase();
+    let len = value.as_bytes().get(1..)?.iter().position(is_unusual)? + 2;
+    value.get(..len.max(MIN_TOKEN_LEN))
 }
 
 /// Removes the differences between encoders: the case of hexadecimal digits, and `+` for a space.

@@ -196,7 +196,7 @@ fn refusal(response: &Response, explanation: Option<String>, secrets: &Secrets) 
         }
         None => String::new(),
     };
-    let explanation = explanation.filter(|line| !secrets.repeats_token(line));
+    let explanation = explanation.filter(|line| !secrets.repeats_request(line));
     let explanation = explanation.map_or_else(String::new, |line| {
         format!(": {:?}", line.chars().take(MAX_EXPLANATION_LEN).collect::<String>())
     });
