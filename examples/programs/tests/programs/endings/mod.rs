@@ -48,7 +48,7 @@ enum Broker {
     ConfirmsDisconnectFirst,
     /// Confirms only DISCONNECT.
     SendsNoReceipts,
-    /// Stops reading and writing halfway through the SENDs.
+    /// Stops reading and writing after 20 frames.
     GoesSilent,
 }
 
@@ -125,6 +125,9 @@ impl Row {
     fn count(self) -> usize {
         match self.sender {
             ReadsAfterBatch | FarBehind => quick_or_full(4000, 30_000),
+            // The unread SENDs fit into the pipe, so that no blocked write reveals the silence.
+            _ if self.broker == GoesSilent => 25,
+            // Their receipts can take 4 s: more than the gateway waits for one, less than `close_timeout`.
             _ => 40,
         }
     }

@@ -52,8 +52,10 @@ pub(super) struct Connection<O> {
 impl<T: AsyncRead + AsyncWrite + Send + 'static> Connection<WriteHalf<T>> {
     pub(super) fn bytes(socket: T) -> Self {
         let (input, output) = split(socket);
-        let frames = stream::unfold(BufReader::new(input).split(0), async |mut input| {
-            let frame = String::from_utf8(input.next_segment().await.ok()??).unwrap();
+        let frames = stream::unfold(BufReader::new(input), async |mut input| {
+            let mut frame = Vec::new();
+            input.read_until(0, &mut frame).await.ok()?;
+            let frame = std::str::from_utf8(&frame).unwrap().strip_suffix('\0')?;
             Some((frame.trim_start().to_owned(), input))
         });
         Self { frames: frames.boxed(), output }
