@@ -19,7 +19,7 @@ pub enum ConnectError {
     Refused(CloseReason),
     /// The configuration does not produce a valid CONNECT frame.
     Config(RequestError),
-    /// A function that supplies credentials or headers returned this error.
+    /// A function that supplies credentials, headers or query parameters returned this error.
     Credentials(String),
     /// The application disconnected the client before a session started.
     Disconnected,

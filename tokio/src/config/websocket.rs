@@ -21,8 +21,8 @@ impl Config {
     ///
     /// `Sec-WebSocket-Protocol` replaces the client's offer of `v12.stomp, v11.stomp, v10.stomp`, so list
     /// all subprotocols in one value, separated by commas. The server may select any of them. Unless it
-    /// selects a STOMP version, CONNECT negotiates the version. Errors do not show your own subprotocols,
-    /// because one can be a token.
+    /// selects a STOMP version, CONNECT negotiates the version. Errors do not show a subprotocol of
+    /// yours that looks like a token: at least 8 bytes, with a digit or a capital letter after the first.
     pub fn websocket_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.websocket.headers.push((name.into(), value.into()));
         self

@@ -366,15 +366,16 @@ async fn only_the_last_offer_of_subprotocols_counts() {
 
 #[tokio::test(start_paused = true)]
 async fn errors_do_not_repeat_a_token_that_was_offered_as_a_subprotocol() {
-    for (offer, echo) in [("stomp, hush", "stomp, hush"), ("stomp, bearer.hush0123", "hush0123")] {
-        let config = plain().websocket_header(PROTOCOL, offer);
-        for (text, is_shown) in [(echo, false), ("not-stomp", true)] {
-            let selected = versions_after(config.clone(), Some(text)).await.unwrap_err();
-            let refused = error_after(config.clone(), &unauthorized(text)).await;
-            for error in [selected, refused] {
-                assert_eq!(error.contains(text), is_shown, "{error}");
-                assert!(!error.contains("hush"), "{error}");
-            }
+    let offer = "stomp, chat, Bearer, key.hush0123";
+    let config = plain().websocket_header(PROTOCOL, offer);
+    for (text, is_shown) in
+        [(offer, false), ("hush0123", false), ("not-stomp", true), ("no Bearer for chat", true)]
+    {
+        let selected = versions_after(config.clone(), Some(text)).await.unwrap_err();
+        let refused = error_after(config.clone(), &unauthorized(text)).await;
+        for error in [selected, refused] {
+            assert_eq!(error.contains(text), is_shown, "{error}");
+            assert!(!error.contains("hush"), "{error}");
         }
     }
 }

@@ -67,7 +67,7 @@ impl Secrets {
     /// Browsers cannot set headers, so some servers take a token as a subprotocol.
     fn add_subprotocols(&mut self, offer: &str) {
         for name in offer.split(',').map(str::trim) {
-            if name != "stomp" && Version::from_subprotocol(name).is_none() {
+            if token_start(name).is_some() && Version::from_subprotocol(name).is_none() {
                 self.add_value(name);
             }
         }
