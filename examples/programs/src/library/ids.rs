@@ -73,6 +73,10 @@ impl Ids {
         Ok(())
     }
 
+    pub(super) fn pending_receipts(&self) -> usize {
+        self.receipts.len()
+    }
+
     fn queue_command(
         &mut self,
         client: &mut Client,

@@ -1,6 +1,7 @@
 //! The state that the tasks share, and how the writing half learns that the connection has ended.
 
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use stomp_proto::client::Event;
 use stomp_tokio::Driver;
@@ -15,11 +16,20 @@ use super::ids::{Client, Ids};
 /// Requests share a write until this many bytes are queued.
 const BATCH_LEN: usize = 16 << 10;
 
+/// A batch also ends after this time. A caller that computes its requests may never yield, and the
+/// background task then writes nothing, not even heart-beats.
+const BATCH_TIME: Duration = Duration::from_millis(1);
+
+/// With this many receipts pending, each request is flushed. Otherwise a burst would outrun the
+/// reader, and reach the session's limit of 65,536.
+const MAX_BATCHED_RECEIPTS: usize = 16_384;
+
 pub(super) struct State<T> {
     pub(super) driver: Driver<Client, ByteStream<T>>,
     pub(super) ids: Ids,
     pub(super) backlog: Backlog,
     pub(super) is_closed: bool,
+    flushed_at: Instant,
     /// Why the connection is ending, and how many bytes had arrived by then.
     ending: Option<(Error, u64)>,
     /// The error that ends the stream, once the session has closed.
@@ -33,6 +43,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
             ids: Ids::default(),
             backlog: Backlog::default(),
             is_closed: false,
+            flushed_at: Instant::now(),
             ending: None,
             error: None,
         }
@@ -49,7 +60,11 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
 
     pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
         ready!(self.poll_ending(cx))?;
-        if self.is_closed || self.driver.session().outbox().len() >= BATCH_LEN {
+        if self.is_closed
+            || self.driver.session().outbox().len() >= BATCH_LEN
+            || self.flushed_at.elapsed() >= BATCH_TIME
+            || self.ids.pending_receipts() >= MAX_BATCHED_RECEIPTS
+        {
             return self.poll_flush(cx);
         }
         Poll::Ready(Ok(()))
@@ -63,6 +78,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
             self.note_ending(error.into());
             ready!(self.poll_ending(cx))?;
         }
+        self.flushed_at = Instant::now();
         Poll::Ready(Ok(()))
     }
 

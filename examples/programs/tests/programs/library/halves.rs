@@ -52,8 +52,8 @@ async fn slow_peer_slows_the_writer_while_the_reader_continues() {
             assert!(broker.read().await.ends_with(&format!("\n\n{number:4000}")));
             broker.write(&format!("RECEIPT\nreceipt-id:{}\n\n\0", number + 1)).await;
         }
-        // `split` holds one request, and the outbox a batch of five.
-        assert_eq!(expect_wake(writer).await.unwrap(), 14 * SECOND);
+        // A batch has five requests, so the last five do not wait for the broker.
+        assert_eq!(expect_wake(writer).await.unwrap(), 15 * SECOND);
         let receipts = (0..20).map(|number| Ok(Reply::Receipt(format!("r{number}"))));
         assert_eq!(expect_wake(reader).await.unwrap(), receipts.collect::<Vec<_>>());
     }

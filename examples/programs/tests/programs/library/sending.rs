@@ -1,5 +1,6 @@
 //! A caller that only sends: its requests share writes, and it learns of a dead broker.
 
+use std::future::pending;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -8,8 +9,11 @@ use std::task::{Context, Poll};
 use futures_util::{FutureExt, SinkExt, StreamExt, stream};
 use stomp_programs::library::{Command, Connection, Error, Reply};
 use stomp_proto::Version;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, duplex, join};
-use tokio::time::{sleep, timeout};
+use tokio::io::{
+    AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, duplex, join,
+};
+use tokio::task::coop::{consume_budget, unconstrained};
+use tokio::time::{advance, sleep, timeout};
 
 use super::{Broker, OPTIONS, SECOND, connect, expect_wake, send};
 
@@ -74,6 +78,58 @@ async fn send_all_shares_writes_and_keeps_the_order() {
         assert!(writes.len() < 300, "{} writes", writes.len());
         assert!(writes.concat() == frames.as_bytes());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn send_all_writes_the_requests_of_a_slow_source_that_never_yields() {
+    let (mut connection, _broker, writes) = connect_recorded().await;
+    let mut written = Vec::new();
+    let mut requests = stream::iter(0..10).map(|_| {
+        // This is a computation that takes time, so the background task cannot run.
+        let _ = advance(SECOND / 100).now_or_never();
+        written.push(writes.drain().len());
+        Ok(send("x", None).into())
+    });
+    connection.send_all(&mut requests).await.unwrap();
+    // A request is written when the next one is ready.
+    assert_eq!(written, [0, 0, 1, 1, 1, 1, 1, 1, 1, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn send_all_shares_writes_while_few_receipts_are_pending() {
+    let (mut connection, _broker, writes) = connect_recorded().await;
+    let mut requests = stream::iter(0..10_000).map(|_| Ok(send("x", None).with_receipt("sent")));
+    connection.send_all(&mut requests).await.unwrap();
+    let count = writes.drain().len();
+    assert!(count < 300, "{count} writes");
+}
+
+#[tokio::test(start_paused = true)]
+async fn send_all_does_not_outrun_the_task_that_reads_its_receipts() {
+    // The session allows 65,536 pending receipts, and the pipe can hold them all.
+    const COUNT: usize = 70_000;
+    let (near, far) = duplex(8 << 20);
+    let (input, mut output) = tokio::io::split(far);
+    tokio::spawn(unconstrained(async move {
+        let mut frames = BufReader::new(input).split(0);
+        frames.next_segment().await.unwrap();
+        output.write_all(b"CONNECTED\nversion:1.2\n\n\0").await.unwrap();
+        for number in 1..=COUNT {
+            frames.next_segment().await.unwrap();
+            let receipt = format!("RECEIPT\nreceipt-id:{number}\n\n\0");
+            output.write_all(receipt.as_bytes()).await.unwrap();
+        }
+        pending::<()>().await;
+    }));
+    let (mut sink, stream) = Connection::open(near, OPTIONS).await.unwrap().split();
+    let reader = tokio::spawn(stream.take(COUNT).for_each(|reply| {
+        assert_eq!(reply, Ok(Reply::Receipt("sent".into())));
+        // Like a reader that passes each reply to a channel, this one yields now and then.
+        consume_budget()
+    }));
+    let mut requests = stream::iter(0..COUNT).map(|_| Ok(send("x", None).with_receipt("sent")));
+    assert_eq!(expect_wake(sink.send_all(&mut requests)).await, Ok(()));
+    expect_wake(reader).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
