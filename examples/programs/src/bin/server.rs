@@ -54,6 +54,7 @@ fn handle(server: &mut Server<Instant, ()>, event: Event<()>) {
         }
         Event::Disconnect { responder, .. } => server.confirm(responder),
         Event::Closed { reason, .. } => println!("{reason}"),
-        other => println!("not served: {other:?}"),
+        // Ignoring a request, such as COMMIT, would lose it without the client noticing.
+        _ => server.fail(None, &ErrorResponse::new("not supported")),
     }
 }

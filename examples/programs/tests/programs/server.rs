@@ -115,6 +115,18 @@ fn server_accepts_again_after_running_out_of_file_descriptors() {
     assert!(stderr.starts_with("cannot accept: "), "{stderr}");
 }
 
+#[test]
+fn commit_is_refused_and_not_followed_by_a_confirmed_disconnect() {
+    let program = Program::start(env!("CARGO_BIN_EXE_server"), "127.0.0.1:0");
+    let socket = TcpStream::connect(program.line().replace("listening on ", "")).unwrap();
+    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    let mut socket = connected(socket);
+    let transaction = "BEGIN\ntransaction:t\n\n\0COMMIT\ntransaction:t\nreceipt:1\n\n\0";
+    socket.write_all(format!("{transaction}DISCONNECT\nreceipt:2\n\n\0").as_bytes()).unwrap();
+    let reply = read_frame(&mut socket).unwrap();
+    assert!(reply.starts_with("ERROR\nmessage:not supported\n"), "{reply}");
+}
+
 /// Runs `count` clients of one kind. Each kind gets its own server, so that a leak can be attributed.
 fn run(kind: &str, count: usize, client: Client) {
     let program = Program::start(env!("CARGO_BIN_EXE_server"), "127.0.0.1:0");
