@@ -1,4 +1,5 @@
 //! Does one job, and leaves all later ones in the queue.
+#![expect(clippy::print_stdout, reason = "shows the result")]
 use stomp_tokio::{AckMode, Client, Config, Error, Message, Subscription};
 
 #[tokio::main]

@@ -123,7 +123,7 @@ async fn standby_continues_in_order() {
         for row in Row::all(goal) {
             for queue_type in QUEUE_TYPES {
                 let jobs = jobs_of_standby(&row, queue_type, expected.len()).await;
-                assert_eq!(jobs, Vec::from_iter(expected.clone()), "{row:?} {queue_type:?}");
+                assert_eq!(jobs, expected.clone().collect::<Vec<_>>(), "{row:?} {queue_type:?}");
             }
         }
     }
