@@ -112,7 +112,8 @@ impl fmt::Display for HeartBeat {
     }
 }
 
-/// Parses the same strings as [`HeartBeat::parse`], such as `"10000,5000"`.
+/// Parses the same strings as [`HeartBeat::parse`], such as `"10000,5000"`: the outgoing and the
+/// incoming interval in milliseconds. To allow whitespace, use [`HeartBeat::parse_trimmed`].
 impl FromStr for HeartBeat {
     type Err = ParseHeartBeatError;
 
