@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 use std::error::Error;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::time::Duration;
 
 use stomp_proto::client::{self, AckRequest, AckToken, Message, SendRequest};
@@ -24,6 +26,9 @@ const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 5_000, incoming: 5_000 };
 /// How long DISCONNECT waits for the next receipt. This is below `close_timeout`, so that a client
 /// that has closed its sending direction still gets an answer.
 const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many bytes of messages wait for a client that has stalled. With `auto`, they are lost if its
+/// connection then ends.
+const BACKLOG_LEN: usize = 1 << 20;
 // A server stops reading when its outbox is full, so the receipts of a large batch must fit there.
 const SERVER_LIMITS: Limits = Limits { max_outbox_len: 16 << 20, ..Limits::SERVER };
 // A broker relays more than a server accepts, and a message that we refused would block its queue.
@@ -123,11 +128,10 @@ async fn relay(
         let has_message = message.is_some();
         // A driver checks the capacity of its outbox, but not the session's other limits.
         let can_request = routes.receipts.len() < CLIENT_LIMITS.max_pending_receipts;
-        let can_deliver = routes.can_deliver(client.session(), message.as_ref());
         let next_request = take(&mut request, can_request);
-        let next_message = take(&mut message, can_deliver);
+        let client_activity = next_client_activity(client, has_request, &mut message, &routes);
         tokio::select! {
-            Some(activity) = client.next_activity(has_request, next_message) => match activity {
+            Some(activity) = client_activity => match activity {
                 Activity::Event(Request::Closed { .. }) => return Ok(()),
                 Activity::Event(event) => request = Some(event),
                 Activity::Work(message) => routes.deliver(client.session(), &message)?,
@@ -152,6 +156,25 @@ async fn relay(
             () = expiry(routes.held_until) => routes.send_disconnect(broker.session()),
         }
     }
+}
+
+/// Like `next_activity`, with the message as work whenever `routes` can deliver it.
+async fn next_client_activity(
+    client: &mut Driver<Server, impl Transport>,
+    is_paused: bool,
+    message: &mut Option<Message>,
+    routes: &Routes,
+) -> Option<Activity<Request, Message>> {
+    poll_fn(|cx| {
+        let can_deliver = routes.can_deliver(client.session(), message.as_ref());
+        let activity = pin!(client.next_activity(is_paused, take(message, can_deliver))).poll(cx);
+        // That poll may have written the backlog, which is no activity.
+        if !can_deliver && routes.can_deliver(client.session(), message.as_ref()) {
+            cx.waker().wake_by_ref();
+        }
+        activity
+    })
+    .await
 }
 
 /// Work that is ready if there is an event to relay. A driver polls it only when it has capacity.
@@ -253,13 +276,15 @@ impl Routes {
         let _ = broker.disconnect(Instant::now());
     }
 
-    /// At `max_unacknowledged` a message waits for an ACK, unless the client waits for a RECEIPT.
-    /// That comes after the message, so each would wait for the other forever.
-    fn can_deliver(&self, client: &Server, message: Option<&Message>) -> bool {
+    /// A message waits for the backlog to shrink, and at `max_unacknowledged` for an ACK, unless the
+    /// client waits for a RECEIPT. That comes after the message, so each would wait for the other.
+    fn can_deliver(&self, client: &mut Server, message: Option<&Message>) -> bool {
         let needs_ack = message.is_some_and(|message| message.token().is_some());
         let is_at_limit = client.unacknowledged() >= SERVER_LIMITS.max_unacknowledged;
         let awaits_receipt = !self.receipts.is_empty() || self.disconnect.is_some();
-        !(needs_ack && is_at_limit) || awaits_receipt
+        let has_backlog = client.outbox().len() > BACKLOG_LEN;
+        let must_wait = has_backlog || (needs_ack && is_at_limit);
+        !must_wait || awaits_receipt
     }
 
     fn deliver(&self, client: &mut Server, message: &Message) -> Result<()> {

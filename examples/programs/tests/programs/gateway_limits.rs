@@ -196,6 +196,50 @@ async fn messages_beyond_the_outbox_wait_for_a_client_that_has_stalled() {
     assert_eq!(count_messages(&frames), COUNT);
 }
 
+/// With `auto`, whatever the gateway has taken from the broker is lost if the client then closes.
+#[tokio::test(start_paused = true)]
+async fn stalled_subscriber_holds_1_mib_of_messages_unless_it_awaits_a_receipt() {
+    for (request, expected) in [(String::new(), 10..15), (send(0, 5), 165..175)] {
+        let (mut client, mut broker_end) = start();
+        let subscribe = "SUBSCRIBE\nid:0\ndestination:/q\n\n\0";
+        client.write_all([CONNECT, subscribe, &request].concat().as_bytes()).await.unwrap();
+        broker_end.write_all(CONNECTED.as_bytes()).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let message = deliveries("1", 1).replace('\0', &format!("{}\0", "x".repeat(100_000)));
+        let mut taken = 0;
+        let deliver = async {
+            loop {
+                broker_end.write_all(message.as_bytes()).await.unwrap();
+                taken += 1;
+            }
+        };
+        // The driver stops holding messages back for a stalled client after 5 s.
+        let _ = timeout(Duration::from_secs(7), deliver).await;
+        assert!(expected.contains(&taken), "{taken} messages after {request:?}");
+    }
+}
+
+/// Nothing else wakes the gateway here: one write takes the whole backlog, and both peers are idle.
+#[tokio::test(start_paused = true)]
+async fn message_after_a_backlog_is_delivered_at_once() {
+    let (mut client, near) = duplex(4 << 20);
+    let (far, mut broker_end) = duplex(4 << 20);
+    tokio::spawn(serve(near, far));
+    let subscribe = "SUBSCRIBE\nid:0\ndestination:/q\n\n\0";
+    client.write_all([CONNECT, subscribe].concat().as_bytes()).await.unwrap();
+    broker_end.write_all(CONNECTED.as_bytes()).await.unwrap();
+    sleep(Duration::from_millis(1)).await;
+    let messages = deliveries("1", 2).replacen('\0', &format!("{}\0", "x".repeat(1 << 20)), 1);
+    let mut buffer = vec![0; 4 << 20];
+    // `select!` polls its branches in random order, and only one order needs the wake-up.
+    for _ in 0..16 {
+        broker_end.write_all(messages.as_bytes()).await.unwrap();
+        sleep(Duration::from_millis(1)).await;
+        let len = client.read(&mut buffer).await.unwrap();
+        assert_eq!(String::from_utf8_lossy(&buffer[..len]).matches("MESSAGE\n").count(), 2);
+    }
+}
+
 fn receipt_for(frame: &str) -> Option<String> {
     header(frame, "receipt").map(|id| format!("RECEIPT\nreceipt-id:{id}\n\n\0"))
 }
