@@ -112,6 +112,8 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
                 let post = post.header("user", &user).build();
                 let _ = chat.posts.send((frame.destination().into_owned(), post));
                 server.confirm(responder);
+                // Let the other users' tasks run before a burst overflows the channel.
+                tokio::task::coop::consume_budget().await;
             }
             Next::Event(Event::Disconnect { responder, .. }) => server.confirm(responder),
             Next::Event(Event::Closed { reason, .. }) => println!("{user:?} left: {reason}"),

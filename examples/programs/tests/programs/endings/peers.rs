@@ -46,7 +46,7 @@ impl Output for SplitSink<WebSocketStream<DuplexStream>, Message> {
 /// A client's connection to a program.
 pub(super) struct Connection<O> {
     pub(super) frames: BoxStream<'static, String>,
-    output: O,
+    pub(super) output: O,
 }
 
 impl<T: AsyncRead + AsyncWrite + Send + 'static> Connection<WriteHalf<T>> {

@@ -11,7 +11,7 @@ use tokio::io::{DuplexStream, duplex};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::peers::{Connection, SUBSCRIBE, body, broker, interleave, number_in};
+use super::peers::{Connection, Output, SUBSCRIBE, body, broker, interleave, number_in};
 use super::{Ending, Outcome, Row, Sender};
 
 #[expect(dead_code, reason = "the test replaces `main`")]
@@ -61,6 +61,30 @@ pub(super) async fn chat(row: Row) -> Outcome {
         posts
     });
     Connection::websocket(sender).await.play(row, async { posts.await.unwrap() }).await
+}
+
+/// On the paused clock, the driver never yields for being busy, as on a very fast machine.
+#[tokio::test(start_paused = true)]
+async fn last_posts_of_a_broken_connection_do_not_close_other_chat_users() {
+    const COUNT: usize = 4000;
+    let (sender, sender_end) = duplex(1 << 20);
+    let (reader, reader_end) = pipe();
+    let listener = Pipes(vec![sender_end, reader_end]);
+    tokio::spawn(axum::serve(listener, chat::app("hush".into())).into_future());
+    let mut reader = Connection::websocket(reader).await;
+    let mut sender = Connection::websocket(sender).await;
+    for user in [&mut reader, &mut sender] {
+        user.log_in(0).await;
+        assert!(user.exchange(SUBSCRIBE).await.starts_with("RECEIPT\n"));
+    }
+    let posts = "SEND\ndestination:/q\n\nhi\0".repeat(COUNT / 2);
+    sender.output.write_frame(&posts).await;
+    sender.output.write_frame(&posts).await;
+    drop(sender);
+    for number in 0..COUNT {
+        let frame = timeout(LONG_PAUSE, reader.frames.next()).await.unwrap().unwrap();
+        assert!(frame.starts_with("MESSAGE\n"), "post {number}: {frame}");
+    }
 }
 
 /// A SEND has arrived when the broker has read it.
