@@ -30,7 +30,6 @@ TITLES = {
     "decode/large-to-nul/16": "Decode 1 MiB from 16-byte reads",
     "encode/send": "Encode a SEND",
 }
-# The plot compares codecs, so it omits sessions and all reference jobs but httparse.
 OURS = {
     "decode": {"ours-owned": "stomp-proto", "ours-borrowed": "stomp-proto: Scanner"},
     "encode": {
@@ -74,7 +73,7 @@ def peers(results, file):
     for name, result in sorted(results.items(), key=lambda item: not item[0].startswith("headers/")):
         job, contestant = name.rsplit("/", 1)
         contestant = OURS["encode" if job.startswith("encode/") else "decode"].get(contestant, contestant)
-        if "reason" not in result and ("stomp" in contestant or contestant == "httparse"):
+        if "reason" not in result:
             jobs.setdefault(job, {})[contestant] = result
     heights = [len(contestants) for contestants in jobs.values()]
     figure = Figure(figsize=(12, sum(heights) / 5 + len(jobs)), layout="constrained")

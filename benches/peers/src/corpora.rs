@@ -25,7 +25,6 @@ pub(crate) struct Sample {
 /// The lengths of a frame, in bytes.
 #[derive(Clone, Copy)]
 pub(crate) struct Layout {
-    pub(crate) head: usize,
     pub(crate) body: usize,
     /// With the NUL, and the heart-beats after it.
     pub(crate) total: usize,
@@ -66,7 +65,7 @@ impl Corpus {
         for bytes in frames {
             let frame = decoded(&bytes);
             let body = frame.body().len();
-            let layout = Layout { head: bytes.len() - body - 1, body, total: bytes.len() + beats };
+            let layout = Layout { body, total: bytes.len() + beats };
             corpus.frames.push(Sample { layout, headers: pairs(&frame) });
             corpus.is_send = frame.command() == Command::Send;
             corpus.stream.extend(bytes);

@@ -12,9 +12,6 @@ mod corpus;
 mod counting;
 mod decode;
 mod encode;
-#[path = "../../sessions/mod.rs"]
-#[expect(dead_code, reason = "shared by the benches, each of which uses a part")]
-mod sessions;
 mod tally;
 mod varied;
 
@@ -65,7 +62,7 @@ fn jobs() -> Vec<String> {
         }
     }
     for corpus in ["varied", "varied-escaped", "small", "escaped"] {
-        let contestants = decode::CONTESTANTS.iter().filter(|(name, _)| !is_yardstick(name));
+        let contestants = decode::CONTESTANTS.iter();
         jobs.extend(contestants.map(|(name, _)| format!("headers/{corpus}/whole/{name}")));
     }
     for corpus in ENCODED {
@@ -97,22 +94,17 @@ fn run(job: &str, count: usize, rounds: usize) -> Result<Outcome, String> {
         ["encode", corpus, contestant] => {
             let corpus = ENCODED.into_iter().find(|name| *name == corpus).ok_or_else(unknown)?;
             let mut contestants = encode::CONTESTANTS.into_iter();
-            let (name, enter) =
+            let (_, enter) =
                 contestants.find(|(name, _)| *name == contestant).ok_or_else(unknown)?;
             let outgoing = Outgoing::named(corpus);
             let mut encoder = enter(&outgoing)?;
             let mut out = BytesMut::with_capacity(2 * outgoing.body.len() + 4096);
             encode::run(&mut *encoder, &mut out, 1)?;
-            compare(&out, &outgoing, name)?;
+            compare(&out, &outgoing)?;
             best(rounds, || encode_batches(&mut *encoder, &mut out, &outgoing, count))
         }
         _ => Err(unknown()),
     }
-}
-
-/// Whether it hands out no frames whose headers could be compared.
-fn is_yardstick(name: &str) -> bool {
-    matches!(name, "lower-bound" | "memcpy" | "memchr")
 }
 
 /// The fastest of some rounds.
@@ -174,13 +166,9 @@ fn encode_batches(
 }
 
 /// Whether what was written is the frame that was given.
-fn compare(out: &[u8], outgoing: &Outgoing, name: &str) -> Result<(), String> {
+fn compare(out: &[u8], outgoing: &Outgoing) -> Result<(), String> {
     let frame = corpora::try_decoded(out)?;
     for (header, value) in &outgoing.headers {
-        // A session has receipts of its own, and hands none on.
-        if matches!(name, "ours-client" | "ours-server") && header == "receipt" {
-            continue;
-        }
         let found = frame.header(header);
         if found.as_deref() != Some(value) {
             return Err(format!("header {header} is {found:?} on the wire, not {value:?}"));

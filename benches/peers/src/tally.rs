@@ -59,14 +59,9 @@ impl<'a> Tally<'a> {
             }
             Headers::Compare => self.compare(seen),
         }
-        self.skip(seen.body_len());
-        black_box(seen);
-    }
-
-    /// Counts a frame of which nothing is handed out.
-    pub(crate) fn skip(&mut self, body_bytes: usize) {
         self.frames += 1;
-        self.body_bytes += body_bytes;
+        self.body_bytes += seen.body_len();
+        black_box(seen);
     }
 
     fn next_headers(&mut self) -> &'a [(String, String)] {

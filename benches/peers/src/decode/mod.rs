@@ -2,9 +2,9 @@
 
 mod agnostic;
 mod codecs;
+mod http;
 mod ours;
 mod slices;
-mod yardsticks;
 
 use crate::corpora::Corpus;
 use crate::tally::Tally;
@@ -31,14 +31,10 @@ pub(crate) const READS: [(&str, Read); 3] =
 /// Makes a contestant for a corpus and a read, or says why it cannot take part.
 type Enter = fn(&Corpus, Read) -> Result<Box<dyn Decode>, &'static str>;
 
-pub(crate) const CONTESTANTS: [(&str, Enter); 14] = [
-    ("lower-bound", yardsticks::lower_bound),
-    ("memcpy", yardsticks::memcpy),
-    ("memchr", yardsticks::memchr),
-    ("httparse", yardsticks::httparse),
+pub(crate) const CONTESTANTS: [(&str, Enter); 10] = [
+    ("httparse", http::httparse),
     ("ours-borrowed", ours::borrowed),
     ("ours-owned", ours::owned),
-    ("ours-session", ours::session),
     ("iridium-stomp", codecs::iridium_stomp),
     ("async-stomp", codecs::async_stomp),
     ("tokio-stomp", codecs::tokio_stomp),

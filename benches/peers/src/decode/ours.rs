@@ -1,16 +1,13 @@
-//! This crate: borrowed frames, owned ones, and the events of a session.
+//! This crate: borrowed frames and owned ones.
 
-use core::time::Duration;
 use std::borrow::Cow;
 
 use stomp_proto::codec::{Decoder, DecoderConfig, Item, Scanner, Step};
-use stomp_proto::frame::{AckMode, FrameRef};
-use stomp_proto::server::{Event, SendFrame};
-use stomp_proto::{Client, Frame, Version, client};
+use stomp_proto::frame::FrameRef;
+use stomp_proto::{Frame, Version};
 
 use super::{Decode, Read};
 use crate::corpora::Corpus;
-use crate::sessions::{Broker, drain, subscribed, subscriber};
 use crate::tally::{Seen, Tally};
 
 struct Borrowed {
@@ -74,55 +71,6 @@ impl Decode for Owned {
     }
 }
 
-/// A server for SEND, a client for MESSAGE.
-pub(super) fn session(corpus: &Corpus, _: Read) -> Result<Box<dyn Decode>, &'static str> {
-    let now = Duration::ZERO;
-    Ok(if corpus.is_send {
-        Box::new(OfServer { server: subscribed(AckMode::Auto).0, now })
-    } else {
-        Box::new(OfClient { client: subscriber(), now })
-    })
-}
-
-struct OfClient {
-    client: Client<Duration>,
-    now: Duration,
-}
-
-impl Decode for OfClient {
-    fn read(&mut self, bytes: &[u8], tally: &mut Tally) -> Result<(), String> {
-        self.now += Duration::from_millis(1);
-        self.client.receive(bytes);
-        while let Some(event) = self.client.poll_event(self.now) {
-            match event {
-                client::Event::Message(message) => tally.frame(&message),
-                other => return Err(format!("{other:?}")),
-            }
-        }
-        Ok(())
-    }
-}
-
-struct OfServer {
-    server: Broker,
-    now: Duration,
-}
-
-impl Decode for OfServer {
-    fn read(&mut self, bytes: &[u8], tally: &mut Tally) -> Result<(), String> {
-        self.now += Duration::from_millis(1);
-        self.server.receive(bytes);
-        while let Some(event) = self.server.poll_event(self.now) {
-            let Event::Send { frame, responder } = event else { return Err(format!("{event:?}")) };
-            tally.frame(&frame);
-            self.server.confirm(responder);
-        }
-        // The receipts that the frames ask for.
-        drain(&mut self.server);
-        Ok(())
-    }
-}
-
 impl Seen for FrameRef<'_> {
     fn body_len(&self) -> usize {
         self.body().len()
@@ -140,25 +88,5 @@ impl Seen for Frame {
 
     fn header(&self, name: &str) -> Option<Cow<'_, str>> {
         Frame::header(self, name)
-    }
-}
-
-impl Seen for client::Message {
-    fn body_len(&self) -> usize {
-        self.body().len()
-    }
-
-    fn header(&self, name: &str) -> Option<Cow<'_, str>> {
-        self.headers().get(name)
-    }
-}
-
-impl Seen for SendFrame {
-    fn body_len(&self) -> usize {
-        self.body().len()
-    }
-
-    fn header(&self, name: &str) -> Option<Cow<'_, str>> {
-        self.headers().get(name)
     }
 }

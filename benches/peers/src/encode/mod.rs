@@ -2,7 +2,6 @@
 
 mod ours;
 mod peers;
-mod yardsticks;
 
 use bytes::BytesMut;
 
@@ -17,16 +16,12 @@ pub(crate) trait Encode {
 /// Makes a contestant for a frame.
 type Enter = fn(&Outgoing) -> Result<Box<dyn Encode>, &'static str>;
 
-pub(crate) const CONTESTANTS: [(&str, Enter); 13] = [
-    ("memcpy", yardsticks::memcpy),
+pub(crate) const CONTESTANTS: [(&str, Enter); 9] = [
     ("ours-borrowed", ours::borrowed),
     ("ours-parts", ours::parts),
     ("ours-built", ours::built),
-    ("ours-client", ours::client),
-    ("ours-server", ours::server),
     ("iridium-stomp", peers::iridium_stomp),
     ("async-stomp", peers::async_stomp),
-    ("tokio-stomp", peers::tokio_stomp),
     ("tokio-stomp-2", peers::tokio_stomp_2),
     ("stomp-agnostic", peers::stomp_agnostic),
     ("stomp-rs", peers::stomp_rs),

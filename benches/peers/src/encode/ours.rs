@@ -1,18 +1,11 @@
-//! This crate: from a frame that is kept, from one that is built each time, from its parts, and as a
-//! request to a session.
+//! This crate: from a frame that is kept, from one that is built each time, and from its parts.
 
-use core::time::Duration;
-
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use stomp_proto::client::SendRequest;
+use bytes::{Bytes, BytesMut};
 use stomp_proto::codec::{ContentLength, FrameWriter, encode};
-use stomp_proto::frame::AckMode;
-use stomp_proto::server::{Delivery, SubscriptionId};
-use stomp_proto::{Client, Command, Frame, Session, Version};
+use stomp_proto::{Command, Frame, Version};
 
 use super::Encode;
 use crate::corpora::Outgoing;
-use crate::sessions::{Broker, subscribed, subscriber};
 
 struct Borrowed(Frame);
 
@@ -77,74 +70,5 @@ impl Encode for Parts {
             frame.finish(ContentLength::Automatic)
         };
         write().map_err(|error| error.to_string())
-    }
-}
-
-struct OfClient {
-    client: Client<Duration>,
-    destination: String,
-    parts: Built,
-}
-
-pub(super) fn client(outgoing: &Outgoing) -> Result<Box<dyn Encode>, &'static str> {
-    // The session names its receipts itself, and would remember each: this is sent without.
-    let others = outgoing.others().into_iter().filter(|(name, _)| name != "receipt").collect();
-    Ok(Box::new(OfClient {
-        client: subscriber(),
-        destination: outgoing.destination().to_owned(),
-        parts: Built::new(others, outgoing),
-    }))
-}
-
-impl Encode for OfClient {
-    fn encode(&mut self, out: &mut BytesMut) -> Result<(), String> {
-        let mut request = SendRequest::new(&self.destination).body(self.parts.body.clone());
-        for (name, value) in &self.parts.headers {
-            request = request.header(name, value);
-        }
-        self.client.send(&request).map_err(|error| error.to_string())?;
-        take(&mut self.client, out);
-        Ok(())
-    }
-}
-
-struct OfServer {
-    server: Broker,
-    subscription: SubscriptionId,
-    destination: String,
-    parts: Built,
-}
-
-pub(super) fn server(outgoing: &Outgoing) -> Result<Box<dyn Encode>, &'static str> {
-    let (server, subscription) = subscribed(AckMode::Auto);
-    Ok(Box::new(OfServer {
-        server,
-        subscription,
-        destination: outgoing.destination().to_owned(),
-        parts: Built::new(outgoing.others(), outgoing),
-    }))
-}
-
-impl Encode for OfServer {
-    fn encode(&mut self, out: &mut BytesMut) -> Result<(), String> {
-        let builder = Delivery::builder(&self.destination).body(self.parts.body.clone());
-        let pairs = self.parts.headers.iter();
-        let delivery = pairs.fold(builder, |builder, (name, value)| builder.header(name, value));
-        self.server
-            .deliver(self.subscription, &delivery.build(), 0)
-            .map_err(|refused| format!("{refused:?}"))?;
-        take(&mut self.server, out);
-        Ok(())
-    }
-}
-
-/// Writes what a session has to write.
-fn take(session: &mut impl Session, out: &mut BytesMut) {
-    let outbox = session.outbox();
-    while outbox.has_remaining() {
-        let chunk = outbox.chunk();
-        let len = chunk.len();
-        out.put_slice(chunk);
-        outbox.advance(len);
     }
 }

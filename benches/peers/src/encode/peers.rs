@@ -51,10 +51,6 @@ pub(super) fn async_stomp(outgoing: &Outgoing) -> Result<Box<dyn Encode>, &'stat
     })
 }
 
-pub(super) fn tokio_stomp(_: &Outgoing) -> Result<Box<dyn Encode>, &'static str> {
-    Err("its SEND has a destination and a transaction, and writes no other header")
-}
-
 pub(super) fn tokio_stomp_2(outgoing: &Outgoing) -> Result<Box<dyn Encode>, &'static str> {
     let send = tokio_stomp_2::ToServer::Send {
         destination: outgoing.destination().to_owned(),
