@@ -101,6 +101,27 @@ fn rust_examples_in_the_manual_run_as_doc_tests() {
     }
 }
 
+#[test]
+fn the_index_of_examples_has_a_command_for_each_program() {
+    let index = read("examples/README.md");
+    let rows = rows(&index, &["Program", "Shows", "Command"]);
+    for path in files(&root().join("examples"), "rs") {
+        let name = path.file_stem().unwrap().to_string_lossy();
+        let folder = path.parent().unwrap().file_name().unwrap().to_string_lossy();
+        let (title, command) = match (&*folder, &*name) {
+            ("bin", _) => (&name, format!("cargo run -p stomp-programs --bin {name}")),
+            ("guide", _) => (&name, "cargo test --doc guide::".to_owned()),
+            ("programs", _) => continue,
+            (_, "main") => (&folder, format!("cargo run --example {folder}")),
+            _ => continue,
+        };
+        let link = format!("[{title}](");
+        let is_listed =
+            rows.iter().any(|row| row[0].starts_with(&link) && row[2].contains(&command));
+        assert!(is_listed, "no row has {title} and `{command}`");
+    }
+}
+
 /// The packaged README is a separate file because it cannot link to `docs/`.
 #[test]
 fn both_readmes_have_the_same_features_and_example() {

@@ -1,4 +1,4 @@
-//! Checks that the paths in code spans and shell blocks exist.
+//! Checks that the paths in code spans and shell blocks exist, and the tests that a page cites.
 
 use std::path::{Path, PathBuf};
 
@@ -31,6 +31,41 @@ fn only_missing_repository_paths_are_reported() {
                 ```sh\nfuzz/run 60\nfuzz/no 60\n```\n```rust\nsrc/code\n```\n";
     let missing = missing_paths(&root().join("tests/data/README.md"), text, &sources());
     assert_eq!(missing, ["src/no.rs", "no.rs", "dumps/no/*.txt", ".ci/no", "fuzz/no"]);
+}
+
+#[test]
+fn every_cited_test_exists() {
+    let code: String = files(&root(), "rs").iter().map(read).collect();
+    let mut missing = Vec::new();
+    for page in files(&root(), "md").iter().filter(|page| !page.ends_with("CHANGELOG.md")) {
+        for test in missing_tests(&read(page), &code) {
+            missing.push(format!("{}: {test}", page.display()));
+        }
+    }
+    assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn only_missing_tests_are_reported() {
+    let code = "fn kept() {}\nfn generic<K>() {}\nfn renamed_since() {}\n// in_a_comment\n";
+    let text = "the test `kept`, the test `module::kept`, the test `generic`, `not_cited`. \
+                The test `renamed`, the\ntest `in_a_comment`";
+    assert_eq!(missing_tests(text, code), ["renamed", "in_a_comment"]);
+}
+
+/// Returns the names that follow the words "the test" and are no function of `code`.
+fn missing_tests<'a>(text: &'a str, code: &str) -> Vec<&'a str> {
+    let words: Vec<_> = text.split_whitespace().collect();
+    let mut missing = Vec::new();
+    for window in words.windows(3) {
+        let ["the" | "The", "test", quoted] = window else { continue };
+        let Some(path) = quoted.split('`').nth(1) else { continue };
+        let name = path.rsplit("::").next().unwrap();
+        if !code.contains(&format!("fn {name}(")) && !code.contains(&format!("fn {name}<")) {
+            missing.push(name);
+        }
+    }
+    missing
 }
 
 fn sources() -> Vec<PathBuf> {
