@@ -37,7 +37,8 @@ pub(crate) fn frame(
     mut headers: Vec<(&str, String)>,
     fault_interval: usize,
 ) -> Vec<u8> {
-    let has_body = matches!(command, "SEND" | "MESSAGE" | "ERROR");
+    let has_body = matches!(command, "SEND" | "MESSAGE" | "ERROR")
+        || (command == "CONNECTED" && script.one_in(50));
     let body = if has_body { body(script) } else { Vec::new() };
     if body.contains(&0) || script.one_in(3) {
         headers.push(("content-length", body.len().to_string()));
