@@ -11,7 +11,6 @@ mod tests;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 
-use bytes::Buf;
 use stomp_proto::codec::Limits;
 use stomp_proto::destination::{ConsumerTag, Planner, PlannerConfig};
 use stomp_proto::server::{
@@ -195,7 +194,7 @@ impl<C: Channel> Bridge<C> {
         let has_capacity = self.stage == Stage::Open
             && !self.is_leaving
             && server.unacknowledged() < self.max_unacknowledged
-            && server.outbox().remaining() < OUTBOX_FULL;
+            && server.outbox().len() < OUTBOX_FULL;
         if has_capacity { Wanted::All } else { Wanted::NoMessage }
     }
 

@@ -1,5 +1,6 @@
 //! Tests of the bridge that control the order in which sessions run.
 
+use bytes::Buf;
 use futures_util::FutureExt;
 use stomp_proto::ServerConfig;
 

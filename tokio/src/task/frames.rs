@@ -1,6 +1,6 @@
 //! Building blocks for the requests of the sans-IO client.
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use stomp_proto::client::{ReceiptId, SendRequest};
 use tokio::time::Instant;
 
@@ -47,7 +47,7 @@ impl From<Option<ReceiptId>> for Queued {
 
 /// Returns how many bytes the session has queued since it began.
 pub(super) fn queued_len(protocol: &mut ProtoClient) -> u64 {
-    protocol.stats().bytes_written + protocol.outbox().remaining() as u64
+    protocol.stats().bytes_written + protocol.outbox().len() as u64
 }
 
 pub(super) fn send_request<'a>(

@@ -5,7 +5,7 @@ use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 use std::io::{self, ErrorKind};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use futures_core::Stream;
 use futures_sink::Sink;
 use stomp_proto::Outbox;
@@ -237,16 +237,16 @@ where
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
-        let before = outbox.remaining();
+        let before = outbox.len();
         // A frame counts as written when it leaves the outbox, so the sink has to be ready first.
         while self.poll_send_rest(cx)?.is_ready()
-            && before - outbox.remaining() < WRITE_LEN
+            && before - outbox.len() < WRITE_LEN
             && Pin::new(&mut self.socket).poll_ready(cx).map_err(to_io)?.is_ready()
         {
             let Some(frame) = outbox.next_frame() else { break };
             self.rest = frame.bytes;
         }
-        if outbox.remaining() == before { Poll::Pending } else { Poll::Ready(Ok(())) }
+        if outbox.len() == before { Poll::Pending } else { Poll::Ready(Ok(())) }
     }
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -16,7 +16,7 @@ mod websocket;
 use core::task::{Context, Poll};
 use std::io;
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use stomp_proto::{Client, Outbox, Version};
 use tokio::time::Instant;
 
@@ -139,7 +139,7 @@ impl Transport for Connection {
     fn poll_write(&mut self, cx: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
         trace::sending(outbox, self.logged_len);
         let written = self.transport().poll_write(cx, outbox);
-        self.logged_len = outbox.remaining();
+        self.logged_len = outbox.len();
         written
     }
 

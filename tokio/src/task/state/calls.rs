@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Buf;
 use stomp_proto::client::ReceiptId;
 use stomp_proto::{AckMode, LimitKind, RequestError};
 use tokio::sync::oneshot;
@@ -189,7 +188,7 @@ impl ClientState {
             return Attempt::Blocked;
         };
         let is_congested = self.transport != TransportState::Writable
-            || protocol.outbox().remaining() > MAX_LEN_BEFORE_EXPIRING;
+            || protocol.outbox().len() > MAX_LEN_BEFORE_EXPIRING;
         // A call that has timed out or expired must not be sent. `advance` removes it.
         let is_overdue = call.deadline.into_iter().chain(call.expires()).any(|time| time <= now);
         if is_overdue || (is_congested && call.expires().is_some()) || self.ledger.must_wait(call) {
