@@ -15,12 +15,12 @@
 //!
 //! **A slow peer slows your work down.** Work is taken only while the session is connected and at
 //! most 64 KiB wait in the outbox, or half of [`max_outbox_len`](crate::Limits::max_outbox_len) if
-//! that is less. The rest of the outbox stays free for responses such as ACKs. Responses that are
-//! queued while work waits do not make it wait longer.
+//! that is less. The rest of the outbox stays free for responses such as ACKs. Those that you queue
+//! while work waits do not count towards the 64 KiB.
 //!
-//! **A stalled peer does not hide the end of your work.** When nothing was written for 5 s, work is
-//! taken up to `max_outbox_len`, until the peer reads again. While the transport is flushing a large
-//! frame, that time is 5 s for each 64 KiB of it, and at most 60 s.
+//! **If the peer stops reading, the driver still takes work after 5 s**, so that you can disconnect.
+//! It then fills the outbox up to `max_outbox_len`, until the peer reads again. While the transport is
+//! flushing a large frame, the driver waits 5 s for each 64 KiB of it, and at most 60 s.
 //!
 //! **A source that cannot be slowed down needs the outbox as a buffer.** Passed as work, a broadcast
 //! channel would overflow during a burst, although the peer keeps reading. Receive from it in another

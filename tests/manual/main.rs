@@ -120,6 +120,10 @@ fn the_index_of_examples_has_a_command_for_each_program() {
             rows.iter().any(|row| row[0].starts_with(&link) && row[2].contains(&command));
         assert!(is_listed, "no row has {title} and `{command}`");
     }
+    for path in files(&root().join("tokio/examples"), "rs") {
+        let name = path.file_name().unwrap().to_string_lossy();
+        assert!(index.contains(&format!("(../tokio/examples/{name})")), "no row has {name}");
+    }
 }
 
 /// The packaged README is a separate file because it cannot link to `docs/`.
