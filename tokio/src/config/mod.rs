@@ -277,6 +277,8 @@ impl Config {
     }
 
     /// Sets which deviations from the specification the client accepts. Default: [`Leniency::LENIENT`].
+    ///
+    /// Even with [`Leniency::STRICT`], a malformed header line is set aside and does not end the session.
     pub fn leniency(mut self, leniency: Leniency) -> Self {
         self.leniency = leniency;
         self
