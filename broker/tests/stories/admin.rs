@@ -10,8 +10,8 @@ use stomp_proto::{ClientConfig, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::socket::Socket;
 use crate::support::{Peer, TestBroker, start, start_in_memory, start_with_backend, within};
+use crate::websocket_client::Socket;
 
 /// Sends an HTTP request such as `GET /queues`, and returns the status and the body.
 pub(crate) async fn request(address: SocketAddr, line: &str) -> (u16, Value) {

@@ -10,8 +10,8 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
 
-use crate::socket::Socket;
 use crate::support::{Peer, start};
+use crate::websocket_client::Socket;
 
 #[tokio::test]
 async fn shutdown_sends_an_error_on_every_connection() {

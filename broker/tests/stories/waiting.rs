@@ -9,10 +9,10 @@ use tokio::time::sleep;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::admin::get;
-use crate::socket::Socket;
 use crate::support::{
     QUIET, TestBroker, Wire, advance_clock, commands, header, spawn_broker, start_in_memory, within,
 };
+use crate::websocket_client::Socket;
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:60000,0\n\n\0";
 const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/jobs\nack:client-individual\n\n\0";

@@ -10,8 +10,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
-use crate::socket::Socket;
 use crate::support::{BROKER_TURN, TestBroker, advance_clock, start, start_in_memory, within};
+use crate::websocket_client::Socket;
 
 #[tokio::test]
 async fn highest_offered_subprotocol_determines_the_version() {

@@ -7,12 +7,12 @@
 //! | `driver` | a driver loop that checks each result of `poll_io` | all below, `replay`, fuzz targets |
 //! | `pipe`, `heart_beat_check` | one direction of a connection, and a check of its heart-beats | `pair`, `soak` |
 //! | `describe` | events and close reasons as text | all below, `replay` |
-//! | `end`, `client_end`, `server_end` | one session, driven call by call | `client`, `server`, `every_order` |
+//! | `end`, `client_end`, `server_end` | one session, driven call by call | `client`, `server`, `exhaustive_acks` |
 //! | `client_app`, `broker_app` | applications for a client and a server | `pair`, `soak`, `replay`, `transcripts`, `sockets` |
-//! | `model` | a reference model of the server | `pair`, `every_order` |
+//! | `model` | a reference model of the server | `pair`, `exhaustive_acks` |
 //! | `pair` | both ends, the network between them, and a clock | `pair`, fuzz target `pair` |
 //! | `decoding`, `expect`, `naive` | decoding in every chunking, and a reference decoder | codec tests, fuzz targets |
-//! | `peer` | a scripted peer on a real socket | `drive`, `sockets`, `programs` |
+//! | `peer` | a scripted peer on a real socket | `driver_leaks`, `sockets`, `programs` |
 //! | `process` | a child process with captured output | `programs`, `stories`, `hostile` |
 
 extern crate alloc;

@@ -5,9 +5,9 @@ use stomp_proto::Version;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::socket::Socket;
 use crate::support::{header, start, start_with_config, within};
 use crate::websocket::{handshake, response_head};
+use crate::websocket_client::Socket;
 
 const ALL: [Version; 3] = Version::ALL;
 

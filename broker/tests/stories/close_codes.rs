@@ -10,8 +10,8 @@ use stomp_proto::client::SubscribeRequest;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 
-use crate::socket::Socket;
 use crate::support::{TestBroker, start, start_in_memory, start_with_backend};
+use crate::websocket_client::Socket;
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 

@@ -7,8 +7,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
 
-use crate::socket::Socket;
 use crate::support::{TestBroker, start, within};
+use crate::websocket_client::Socket;
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 const LATE: &str = "SEND\ndestination:/queue/a\nreceipt:late\n\nlate\0\
