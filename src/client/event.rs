@@ -2,6 +2,7 @@
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
@@ -53,11 +54,12 @@ pub enum Event {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Connected {
     pub(super) frame: Frame,
-    pub(super) body: Bytes,
+    /// `None` if the body is empty.
+    pub(super) body: Option<Box<Bytes>>,
     pub(super) version: Version,
     /// The negotiated intervals.
     pub(super) heart_beat: HeartBeat,
-    pub(super) not_renewed: Box<[SubscriptionHandle]>,
+    pub(super) not_renewed: Vec<SubscriptionHandle>,
     pub(super) deviations: Deviations,
 }
 
@@ -101,7 +103,8 @@ impl Connected {
     /// encoded. `Debug` omits the body, because it may contain a token.
     #[must_use]
     pub fn body(&self) -> &Bytes {
-        &self.body
+        static EMPTY: Bytes = Bytes::new();
+        self.body.as_deref().unwrap_or(&EMPTY)
     }
 
     /// Returns the subscriptions that were dropped on reconnect because the newly negotiated

@@ -133,8 +133,7 @@ impl<I: Instant> Client<I> {
             &mut self.connection,
             version,
         );
-        let not_renewed = not_renewed.into_boxed_slice();
-        let body = frame.take_body();
+        let body = if frame.body().is_empty() { None } else { Some(Box::new(frame.take_body())) };
         Ok(Event::Connected(Connected {
             frame,
             body,

@@ -108,9 +108,7 @@ impl Frame {
     /// Removes and returns the body. Its `content-length` goes too, because the encoder rejects a
     /// length that does not match.
     pub(crate) fn take_body(&mut self) -> Bytes {
-        if !self.body.is_empty() {
-            (self.head, self.spans) = self.headers().copy_without(name::CONTENT_LENGTH);
-        }
+        (self.head, self.spans) = self.headers().copy_without(name::CONTENT_LENGTH);
         core::mem::take(&mut self.body)
     }
 
