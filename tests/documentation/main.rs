@@ -140,16 +140,19 @@ fn both_readmes_have_the_same_features_and_example() {
 
 #[test]
 fn readme_decoding_ratios_match_the_performance_page() {
-    assert_ratios(&read("README.md"), &read("docs/performance.md"));
+    let (readme, page) = (read("README.md"), read("docs/performance.md"));
+    assert_ratios(&readme, &page, "instructions");
+    assert_ratios(&readme, &page, "time");
 }
 
 #[test]
 fn a_changed_ratio_count_or_version_fails_the_ratio_check() {
     let readme = "| | stomp-proto | peer 1.0 |\n|---|---|---|\n\
-                  | Relative decoding cost³ | 1 | 3.0 |\n\
+                  | Relative decoding time³ | 1 | 3.0 |\n\
                   | The same, with escapes | 1 | does not unescape |";
-    let page = "| instructions per frame | plain | escapes |\n|---|--:|--:|\n\
+    let page = "| time per frame, ns | plain | escapes |\n|---|--:|--:|\n\
                 | **stomp-proto** | 1,000 | 2,000 |\n| peer 1.0 | 3,000 (3.0×) | — |";
+    let assert_ratios = |readme: &str, page: &str| assert_ratios(readme, page, "time");
     assert_ratios(readme, page);
     for (old, new) in [("3.0", "3.1"), ("peer 1.0", "peer 1.1"), ("does not unescape", "2.0")] {
         assert!(catch_unwind(|| assert_ratios(&readme.replace(old, new), page)).is_err(), "{new}");
@@ -183,9 +186,10 @@ fn the_guide_names_each_error_variant() {
     }
 }
 
-/// Asserts that the README's ratios are those of the page, and follow from its instruction counts.
-fn assert_ratios(readme: &str, page: &str) {
-    let measured = rows(page, &["instructions per frame"]);
+/// Asserts that the README's ratios are those of the page, and follow from its measurements.
+fn assert_ratios(readme: &str, page: &str, measure: &str) {
+    let header = if measure == "time" { "time per frame, ns" } else { "instructions per frame" };
+    let measured = rows(page, &[header]);
     let ours = measured.iter().find(|row| row[0] == "**stomp-proto**").unwrap();
     let count = |cell: &str| cell.replace(',', "").parse::<f64>().unwrap();
     let ratio = |name: &str, column: usize| {
@@ -202,8 +206,10 @@ fn assert_ratios(readme: &str, page: &str) {
     };
     let peers = readme.lines().find_map(|line| line.strip_prefix("| | stomp-proto |")).unwrap();
     let features = rows(readme, &["", "stomp-proto"]);
-    for (column, title) in [(1, "Relative decoding cost"), (2, "The same, with escapes")] {
-        let row = features.iter().find(|row| row[0].starts_with(title)).unwrap();
+    let title = format!("Relative decoding {measure}");
+    let first = features.iter().position(|row| row[0].starts_with(&title)).unwrap();
+    // The row after it has the ratios with escapes.
+    for (column, row) in [(1, &features[first]), (2, &features[first + 1])] {
         let mut expected = vec!["1".to_owned()];
         expected.extend(peers.split_terminator('|').map(|name| ratio(name.trim(), column)));
         assert_eq!(row[1..], expected, "{title}");
