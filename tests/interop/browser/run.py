@@ -40,10 +40,12 @@ class Pages(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         text = self.rfile.read(int(self.headers["content-length"])).decode()
-        self._answer(204)
         if self.path == "/line":
+            # The answer lets the page post its next line, which another thread prints.
             print(text, flush=True)
+            self._answer(204)
         else:
+            self._answer(204)
             self.server.failure = text
             self.server.is_over.set()
 
