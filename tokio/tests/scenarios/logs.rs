@@ -180,7 +180,7 @@ async fn frames_queued_after_logging_starts_are_logged_once_and_truncated() {
 async fn a_refused_subscribe_logs_the_explanation_of_the_server() {
     warnings();
     let (client, _peer, mut connection) = start(config()).await;
-    let (result, ()) = tokio::join!(client.subscribe("/queue/a"), async {
+    let (result, ()) = tokio::join!(client.subscribe("/queue/a").into_future(), async {
         connection.frame().await;
         connection.write("ERROR\nmessage:precondition_failed\n\ninequivalent arg\0").await;
     });
