@@ -25,9 +25,11 @@ proptest! {
     ) {
         let mut setup = Setup::new(version, Chunking::Random(seed)).heart_beats(beats.0, beats.1);
         setup.latencies = latencies;
-        let mut pair = setup.connected();
-        pair.run_for(before);
-        prop_assert_eq!((pair.app.events(), pair.broker.events()), (vec![], vec![]));
+        // `connected` waits until nothing is in flight, which frequent heart-beats can prevent.
+        let mut pair = setup.start();
+        pair.run_for(latencies[0] + latencies[1] + before);
+        prop_assert_eq!(pair.broker.events(), [format!("CONNECT {version}")]);
+        prop_assert_eq!(pair.app.events(), [format!("CONNECTED {version}")]);
         pair.up.discard_silently();
         pair.down.discard_silently();
         let silent = pair.now;
