@@ -131,6 +131,8 @@ write_out! {
 read_fields! {
     Notice as RenewalRefused { subscription: SubscriptionHandle, is_named: bool };
     Notice as SubscriptionNotFound { explanation: SharedStr };
+    ParseAckModeError {};
+    ParseHeartBeatError {};
     Subscription { destination: SharedStr, kind: Kind, mode: AckMode, queue: SharedStr };
     Stats {
         frames_received: u64, frames_queued: u64, bytes_received: u64, bytes_written: u64,
@@ -161,7 +163,8 @@ match_in_full! {
         UnknownReceipt(SharedStr), Closed(CloseReason)
     };
     Deviation {
-        MissingDestination, MissingMessageId, MissingSubscription, InvalidHeartBeat, MissingAck
+        MissingDestination, MissingMessageId, MissingSubscription, InvalidHeartBeat, MissingAck,
+        ConnectedBody
     } or _;
     Sent { NotWritten, Written, Received };
     MalformedHeader { Reject, Keep };

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::common::{Network, describe, heart_beat, limits, log_stats, number};
 use super::proto::client::{
-    AckRequest, AckToken, BeginTransaction, EndTransaction, Event, Leniency, Notice, ReceiptId,
-    SendRequest, SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
+    AckRequest, AckToken, BeginTransaction, DisconnectRequest, EndTransaction, Event, Leniency,
+    Notice, ReceiptId, SendRequest, SubscribeRequest, SubscriptionHandle, Transaction,
+    UnsubscribeRequest,
 };
 use super::proto::codec::ContentLength;
 use super::proto::{AckMode, Client, ClientConfig, Command, Frame, Limits, Version};
@@ -70,6 +71,9 @@ fn config(script: &mut Script, version: Version) -> ClientConfig {
     if script.one_in(4) {
         config = config.accept_missing_ack();
     }
+    if script.one_in(8) {
+        config = config.strict();
+    }
     config
 }
 
@@ -90,6 +94,7 @@ impl App {
                     let deviations = Vec::from_iter(connected.deviations());
                     let agreed = (connected.version(), connected.heart_beat());
                     script.log("Connected", (agreed, lost, deviations));
+                    script.log("body, x", (connected.body(), connected.header("x")));
                 }
                 Event::Message(message) => {
                     let subscription =
@@ -97,6 +102,7 @@ impl App {
                     let deviations = Vec::from_iter(message.deviations());
                     let (frame, token) = (describe(message.as_frame()), message.token());
                     script.log("Message", (subscription, token.is_some(), deviations, frame));
+                    script.log("x", message.header("x"));
                     self.tokens.extend(token);
                 }
                 Event::Receipt(receipt) => {
@@ -138,6 +144,12 @@ impl App {
                 let frame = Frame::builder(command).header(name, value).build();
                 let result = self.client.send_frame(&frame);
                 script.log("send_frame", (describe(&frame), result));
+            }
+            38 if script.one_in(2) => {
+                let (name, value) = input::header(script);
+                let request = DisconnectRequest::new().header(name, value);
+                let result = self.client.disconnect_with(&request, now);
+                script.log("disconnect_with", (name, value, result));
             }
             38 => script.log("disconnect", self.client.disconnect(now)),
             39 => {

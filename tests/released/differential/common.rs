@@ -39,7 +39,7 @@ pub(super) fn heart_beat(script: &mut Script) -> HeartBeat {
 pub(super) fn describe(frame: &Frame) -> String {
     let headers: Vec<_> = frame
         .headers()
-        .iter()
+        .into_iter()
         .map(|header| (header.name(), header.raw_name().escape_ascii().to_string(), header.value()))
         .collect();
     let malformed: Vec<_> = frame.malformed_headers().collect();
@@ -84,7 +84,7 @@ impl Network {
         }
         if write && !self.is_stalled {
             let outbox = session.outbox();
-            let bytes = outbox.copy_to_bytes(piece(script, outbox.remaining()));
+            let bytes = outbox.copy_to_bytes(piece(script, outbox.len()));
             script.log_bytes("write", &bytes);
             self.output.extend(bytes);
         }

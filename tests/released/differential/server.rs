@@ -100,7 +100,7 @@ impl App {
                 None
             }
             Event::Send { frame, responder } => {
-                script.log("Send", describe(frame.as_frame()));
+                script.log("Send", (describe(frame.as_frame()), frame.header("x")));
                 self.last_send = Some(frame);
                 Some(responder)
             }
