@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod clauses;
+mod guide_links;
 mod paths;
 mod states;
 
@@ -268,27 +269,35 @@ fn dead_links(within: &[PathBuf]) -> Vec<String> {
     dead
 }
 
-/// Extracts the links to files and headings. Rustdoc checks the links to items.
+/// Extracts the links to files and their headings. Rustdoc and `guide_links` check the links to items.
 fn links(text: &str) -> impl Iterator<Item = &str> {
-    let all = prose(text).flat_map(|line| {
+    link_targets(text).filter(|link| !link.contains(':') && link.split('#').next() != Some("crate"))
+}
+
+fn link_targets(text: &str) -> impl Iterator<Item = &str> {
+    prose(text).flat_map(|line| {
         let inline = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         let definition = line.strip_prefix('[').and_then(|rest| rest.split_once("]: "));
         inline.chain(definition.map(|(_, link)| link))
-    });
-    all.filter(|link| !link.contains(':') && link.split('#').next() != Some("crate"))
+    })
 }
 
 fn resolves(page: &Path, link: &str, within: &[PathBuf]) -> bool {
     let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
     let target = if file.is_empty() { page.to_owned() } else { page.with_file_name(file) };
     let Ok(target) = target.canonicalize() else { return false };
+    within.iter().any(|path| target.starts_with(path))
+        && (anchor.is_empty() || has_heading(&target, anchor))
+}
+
+/// Forges and rustdoc derive the same anchor from a heading.
+fn has_heading(page: &Path, anchor: &str) -> bool {
     let is_its_heading = |line: &str| {
         let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
         let is_punctuation = |c: char| !c.is_alphanumeric() && c != '-' && c != '_';
         line.starts_with('#') && title.replace(is_punctuation, "") == anchor
     };
-    within.iter().any(|path| target.starts_with(path))
-        && (anchor.is_empty() || prose(&read(target)).any(is_its_heading))
+    prose(&read(page)).any(is_its_heading)
 }
 
 /// Returns the lines outside code blocks.
