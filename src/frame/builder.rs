@@ -1,5 +1,6 @@
 //! The builder of frames.
 
+use alloc::string::ToString;
 use core::fmt;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -7,8 +8,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::command::Command;
 use super::frame::{Frame, FrameRef};
 use super::headers::{HeaderEncoding, Headers, Span, Spans};
+use super::name;
 
-/// A builder for a [`Frame`], created by [`Frame::builder`].
+/// A builder for a [`Frame`], created by [`Frame::builder`] or [`Frame::to_builder`].
 ///
 /// The builder does not validate its input: [`encode`](crate::codec::encode) rejects what the STOMP
 /// version cannot represent. If you only need the encoded bytes,
@@ -21,11 +23,29 @@ pub struct FrameBuilder {
     spans: Spans,
     head: BytesMut,
     body: Bytes,
+    /// Whether `content-length` was copied from another frame, and so has to follow the body.
+    has_inherited_length: bool,
 }
 
 impl FrameBuilder {
     pub(super) fn new(command: Command) -> Self {
-        Self { command, spans: Spans::new(), head: BytesMut::new(), body: Bytes::new() }
+        Self {
+            command,
+            spans: Spans::new(),
+            head: BytesMut::new(),
+            body: Bytes::new(),
+            has_inherited_length: false,
+        }
+    }
+
+    pub(super) fn from_frame(frame: &Frame) -> Self {
+        let mut builder = Self::new(frame.command());
+        for header in frame.headers() {
+            builder = builder.header(&header.name(), &header.value());
+        }
+        builder.body = frame.body().clone();
+        builder.has_inherited_length = frame.header(name::CONTENT_LENGTH).is_some();
+        builder
     }
 
     /// Appends a header. Pass the name and value unescaped. If a name is repeated, receivers use
@@ -47,9 +67,32 @@ impl FrameBuilder {
         self
     }
 
-    /// Sets the body. `content-length` is added when the frame is encoded.
+    /// Sets a header, replacing every one with the same name. It takes the position of the first of
+    /// them, or is appended if there is none.
+    ///
+    /// [`header`](Self::header) cannot override a value, because STOMP uses a header's first
+    /// occurrence. Names are case-sensitive.
+    pub fn set_header(self, name: &str, value: &str) -> Self {
+        self.replace(name, Some(value))
+    }
+
+    /// Removes every header with this name. Names are case-sensitive.
+    pub fn remove_header(self, name: &str) -> Self {
+        self.replace(name, None)
+    }
+
+    /// Sets the body.
+    ///
+    /// A `content-length` that [`Frame::to_builder`] copied is updated, unless you have set or
+    /// removed it since. This method never adds the header: the [encoder](crate::codec::encode)
+    /// does.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
+        if self.has_inherited_length {
+            let length = self.body.len().to_string();
+            self = self.set_header(name::CONTENT_LENGTH, &length);
+            self.has_inherited_length = true;
+        }
         self
     }
 
@@ -64,12 +107,35 @@ impl FrameBuilder {
             self.body,
         )
     }
+
+    fn headers(&self) -> Headers<'_> {
+        Headers::new(self.command, &self.head, &self.spans, HeaderEncoding::Literal)
+    }
+
+    /// Replaces the headers named `name` by at most one.
+    ///
+    /// The other lines are copied to a new head, because the encoder relies on their being adjacent.
+    fn replace(self, name: &str, mut replacement: Option<&str>) -> Self {
+        let mut edited = Self::new(self.command);
+        for header in self.headers() {
+            if header.name() != name {
+                edited = edited.header(&header.name(), &header.value());
+            } else if let Some(value) = replacement.take() {
+                edited = edited.header(name, value);
+            }
+        }
+        if let Some(value) = replacement {
+            edited = edited.header(name, value);
+        }
+        edited.body = self.body;
+        edited.has_inherited_length = self.has_inherited_length && name != name::CONTENT_LENGTH;
+        edited
+    }
 }
 
 impl fmt::Debug for FrameBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let headers = Headers::new(self.command, &self.head, &self.spans, HeaderEncoding::Literal);
-        FrameRef::new(headers, &self.body).fmt(f)
+        FrameRef::new(self.headers(), &self.body).fmt(f)
     }
 }
 

@@ -7,8 +7,9 @@ use crate::version::Version;
 
 /// The command on the first line of a STOMP frame.
 ///
-/// The decoder rejects any command that is not listed here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// The decoder rejects any command that is not listed here. Commands are ordered as in
+/// [`Command::ALL`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Command {
     /// Opens a session.
     Connect,

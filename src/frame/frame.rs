@@ -96,6 +96,34 @@ impl Frame {
         self.as_frame_ref().to_frame()
     }
 
+    /// Returns a builder that starts with this frame's command, headers and body.
+    ///
+    /// The headers keep their order, including repeated ones.
+    /// [Malformed lines](Self::malformed_headers) are dropped. The body is shared, not copied. If you
+    /// replace it, [`FrameBuilder::body`] updates the frame's `content-length`.
+    ///
+    /// ```
+    /// use stomp_proto::{Command, Frame};
+    /// let received = Frame::builder(Command::Send)
+    ///     .header("destination", "/queue/a")
+    ///     .header("authorization", "secret")
+    ///     .header("content-length", "2")
+    ///     .body("hi")
+    ///     .build();
+    /// let edited = received
+    ///     .to_builder()
+    ///     .set_header("destination", "/queue/tenant.a")
+    ///     .remove_header("authorization")
+    ///     .body("hello")
+    ///     .build();
+    /// assert_eq!(edited.header("destination").as_deref(), Some("/queue/tenant.a"));
+    /// assert_eq!(edited.header("authorization"), None);
+    /// assert_eq!(edited.header("content-length").as_deref(), Some("5"));
+    /// ```
+    pub fn to_builder(&self) -> FrameBuilder {
+        FrameBuilder::from_frame(self)
+    }
+
     /// Reinterprets the headers of a frame that was received before the version was known.
     pub(crate) fn reread(&mut self, encoding: HeaderEncoding) {
         self.encoding = encoding;

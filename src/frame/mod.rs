@@ -1,7 +1,7 @@
 //! STOMP frames, and their commands and headers.
 //!
-//! A [`Frame`] owns its bytes, a [`FrameRef`] borrows them, and a [`FrameBuilder`] creates a new
-//! frame. The decoder validates a frame up front, so its accessors cannot fail. Headers are
+//! A [`Frame`] owns its bytes, a [`FrameRef`] borrows them, and a [`FrameBuilder`] creates or edits
+//! a frame. The decoder validates a frame up front, so its accessors cannot fail. Headers are
 //! unescaped only when they are read.
 
 mod builder;

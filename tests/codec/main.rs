@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod content_length;
+mod editing;
 mod embedding;
 mod encoder;
 mod errors;

@@ -1,0 +1,109 @@
+//! Editing a decoded frame and encoding it again, as a proxy does.
+
+use std::collections::BTreeMap;
+
+use crate::prelude::*;
+
+fn decoded(bytes: &str) -> Frame {
+    Setup::of(V1_2).frame(bytes)
+}
+
+#[track_caller]
+fn assert_written(builder: stomp_proto::frame::FrameBuilder, expected: &str) {
+    // With `Omit`, every `content-length` in the output comes from the builder.
+    assert_eq!(written_as(&builder.build(), V1_2, ContentLength::Omit).unwrap(), expected);
+}
+
+#[test]
+fn unedited_frame_keeps_its_order_repeats_and_escapes() {
+    let bytes = "SEND\nb:1\na\\cb:x\\ny\\\\n\nb:2\nempty:\ncontent-length:3\n\na\0b\0";
+    let frame = decoded(bytes);
+    let copy = frame.to_builder().build();
+    assert_eq!(copy, frame);
+    assert_eq!(copy.body().as_ptr(), frame.body().as_ptr(), "the body is shared");
+    assert_written(frame.to_builder(), bytes);
+}
+
+#[test]
+fn headers_are_copied_as_their_version_reads_them() {
+    let bytes = "SEND\r\nkey: a\\cb\r\n\r\n\0";
+    assert_written(Setup::of(V1_0).frame(bytes).to_builder(), "SEND\nkey:a\\\\cb\n\n\0");
+    assert_written(Setup::of(V1_2).frame(bytes).to_builder(), "SEND\nkey: a\\cb\n\n\0");
+}
+
+#[test]
+fn malformed_lines_are_dropped() {
+    let mut setup = Setup::of(V1_2);
+    setup.config.malformed_header = MalformedHeader::Keep;
+    let frame = setup.frame(b"SEND\na:1\nbroken\nb:\xff\nc:3\n\n\0");
+    assert_eq!(frame.malformed_headers().count(), 2);
+    assert_eq!(frame.to_builder().build().malformed_headers().count(), 0);
+    assert_written(frame.to_builder(), "SEND\na:1\nc:3\n\n\0");
+}
+
+#[test]
+fn set_header_replaces_every_occurrence_at_the_first_position() {
+    let frame = decoded("SEND\na:1\nkey:2\nKey:3\nkey:4\nkeys:5\n\nhi\0");
+    let edited = frame.to_builder().header("key", "6").set_header("key", "x:y");
+    assert_written(edited, "SEND\na:1\nkey:x\\cy\nKey:3\nkeys:5\n\nhi\0");
+}
+
+#[test]
+fn set_header_appends_a_new_name() {
+    assert_written(
+        decoded("SEND\na:1\n\n\0").to_builder().set_header("b", "2"),
+        "SEND\na:1\nb:2\n\n\0",
+    );
+    assert_written(Frame::builder(Command::Send).set_header("b", "2"), "SEND\nb:2\n\n\0");
+}
+
+#[test]
+fn remove_header_removes_every_occurrence_and_nothing_else() {
+    let frame = decoded("SEND\nk\\cy:1\na:2\nk\\cy:3\nK\\cy:4\nk\\cy:5\n\nhi\0");
+    assert_written(frame.to_builder().remove_header("k:y"), "SEND\na:2\nK\\cy:4\n\nhi\0");
+    assert_eq!(frame.to_builder().remove_header("k").build(), frame);
+}
+
+/// Without escapes, the encoder copies all header lines at once.
+#[test]
+fn removed_line_between_plain_ones_is_not_written() {
+    let builder = decoded("SEND\na:1\nsecret:2\nb:3\n\n\0").to_builder().remove_header("secret");
+    assert_written(builder.clone(), "SEND\na:1\nb:3\n\n\0");
+    assert_written(builder.header("secret", "4"), "SEND\na:1\nb:3\nsecret:4\n\n\0");
+}
+
+#[test]
+fn body_updates_an_inherited_length() {
+    let frame = decoded("SEND\ncontent-length:2\na:1\ncontent-length:2\n\nhi\0");
+    assert_written(frame.to_builder().body("a\0b"), "SEND\ncontent-length:3\na:1\n\na\0b\0");
+    let twice = frame.to_builder().body("first").remove_header("a").body("");
+    assert_written(twice, "SEND\ncontent-length:0\n\n\0");
+}
+
+#[test]
+fn body_adds_no_length() {
+    assert_written(decoded("SEND\n\nhi\0").to_builder().body("text"), "SEND\n\ntext\0");
+    let frame = decoded("SEND\ncontent-length:2\n\nhi\0");
+    let removed = frame.to_builder().remove_header(name::CONTENT_LENGTH);
+    assert_written(removed.body("text"), "SEND\n\ntext\0");
+}
+
+#[test]
+fn body_leaves_a_length_that_the_caller_wrote() {
+    for builder in [
+        Frame::builder(Command::Send).header(name::CONTENT_LENGTH, "7"),
+        decoded("SEND\n\nhi\0").to_builder().header(name::CONTENT_LENGTH, "7"),
+        decoded("SEND\ncontent-length:2\n\nhi\0")
+            .to_builder()
+            .set_header(name::CONTENT_LENGTH, "7"),
+    ] {
+        let frame = builder.body("text").build();
+        assert_eq!(written(&frame, V1_2), Err(EncodeError::ContentLengthMismatch { body_len: 4 }));
+    }
+}
+
+#[test]
+fn commands_are_keys_of_an_ordered_map() {
+    let counts: BTreeMap<_, _> = Command::ALL.into_iter().rev().map(|key| (key, 0)).collect();
+    assert_eq!(counts.into_keys().collect::<Vec<_>>(), Command::ALL);
+}
