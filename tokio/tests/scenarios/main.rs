@@ -12,6 +12,7 @@ mod logs;
 mod outages;
 mod peer;
 mod profiles;
+mod recovery;
 mod relay;
 mod requests;
 mod resending;
