@@ -32,5 +32,6 @@ mod crashes;
 mod delivery_limits;
 mod odd_frames;
 mod spring_binary;
+mod spring_slow_reader;
 mod test_broker;
 mod vendors;
