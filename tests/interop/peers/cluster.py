@@ -12,7 +12,7 @@ from pathlib import Path
 
 from harness.ports import Ports
 from harness.process import ProcessError, accepts, ensure_servers_run, output_of, running
-from peers.rabbitmq import install_rabbitmq, node_env
+from peers.rabbitmq import install_rabbitmq, node_env, version_config
 
 SIZE = 3
 # These limits only detect a hang. Three nodes that start together on a busy machine take minutes.
@@ -130,7 +130,7 @@ def _node(folder: Path, home: Path, mapper: int, ports: Ports) -> Node:
 
 
 def _configure(node: Node, members: list[Node]) -> None:
-    config = CONFIG.format(amqp=node.amqp, stomp=node.stomp)
+    config = CONFIG.format(amqp=node.amqp, stomp=node.stomp) + version_config()
     for number, member in enumerate(members, 1):
         config += f"cluster_formation.classic_config.nodes.{number} = {member.name}\n"
     node.folder.mkdir()

@@ -50,6 +50,8 @@ web_stomp.ws_frame = binary
 log.console = false
 disk_free_limit.absolute = 50MB
 """
+# RabbitMQ's default since 4.3, which Debian's package overrides.
+DENY_TRANSIENT_QUEUES = "deprecated_features.permit.transient_nonexcl_queues = false\n"
 
 
 @dataclass(frozen=True)
@@ -80,13 +82,24 @@ def rabbitmq_packages():
 
 
 def install_rabbitmq():
-    """The folder with `bin/rabbitmq-server`: RabbitMQ 4 of conda-forge, or without micromamba Debian's."""
+    """The folder with `bin/rabbitmq-server`: RabbitMQ 4.2 of conda-forge, or without micromamba Debian's."""
     if "INTEROP_RABBITMQ" in os.environ:
         return Path(os.environ["INTEROP_RABBITMQ"]).resolve()
     if shutil.which("micromamba"):
+        # This matches only 4.2.x. A newer release runs through INTEROP_RABBITMQ.
         return install.conda("rabbitmq-server=4.2", place.CACHE / "rabbitmq")
     install.apt(rabbitmq_packages())
     return DEBIAN
+
+
+def version_config() -> str:
+    """Returns the lines of `rabbitmq.conf` that depend on the installed version."""
+    # The script is in the release's `sbin`. `rabbitmqctl version` would need a running port mapper.
+    plugins = (install_rabbitmq() / "bin" / "rabbitmq-server").resolve().parent.parent / "plugins"
+    for plugin in plugins.glob("rabbitmq_stomp-*"):
+        if version := re.match(r"rabbitmq_stomp-(\d+)\.(\d+)", plugin.name):
+            return DENY_TRANSIENT_QUEUES if (int(version[1]), int(version[2])) >= (4, 3) else ""
+    raise install.InstallError(f"cannot find RabbitMQ's version: {plugins} has no rabbitmq_stomp-VERSION")
 
 
 @contextmanager
@@ -105,7 +118,7 @@ def rabbitmq(folder, ports):
     config = CONFIG.format(
         amqp=amqp, amqps=amqps, stomp=stomp, stomps=stomps, ws=ws, definitions=definitions, files=files
     )
-    (base / "rabbitmq.conf").write_text(config)
+    (base / "rabbitmq.conf").write_text(config + version_config())
     env = node_env(base, amqp, mapper, distribution)
     env["PATH"] = f"{programs}{os.pathsep}{os.environ['PATH']}"
     # A node starts a port mapper of its own if it finds none, and leaves it behind when it ends.
