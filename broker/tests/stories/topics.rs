@@ -35,6 +35,8 @@ async fn queue_with_two_matching_bindings_gets_one_copy() {
     let mut peer = broker.client().await;
     for (id, topic) in [("1", "/topic/a.*"), ("2", "/topic/#")] {
         let shared = SubscribeRequest::new(topic).id(id).header("x-queue-name", "shared");
+        // RabbitMQ 4.3 denies a queue that is neither durable nor exclusive.
+        let shared = shared.header("durable", "true");
         peer.subscribe(shared.header("auto-delete", "false").header("exclusive", "false")).await;
     }
     peer.session().send(&SendRequest::new("/topic/a.b").body("once")).unwrap();
