@@ -155,7 +155,18 @@ impl Endpoint {
     }
 }
 
-fn socket_address(url: &str) -> String {
+/// Asks RabbitMQ for its major and minor version.
+pub(crate) async fn rabbitmq_version(config: &Config) -> (u32, u32) {
+    let client = config.clone().connect().await.unwrap();
+    let connected = client.state().connected_frame.unwrap();
+    client.disconnect().await;
+    let server = connected.header("server").expect("RabbitMQ must not hide its version");
+    let version = server.strip_prefix("RabbitMQ/").unwrap();
+    let mut numbers = version.split('.').map(|number| number.parse().unwrap());
+    (numbers.next().unwrap(), numbers.next().unwrap())
+}
+
+pub(crate) fn socket_address(url: &str) -> String {
     let url = url::Url::parse(url).unwrap();
     format!("{}:{}", url.host_str().unwrap(), url.port().expect("the server's URL needs a port"))
 }
