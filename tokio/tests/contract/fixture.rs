@@ -10,7 +10,7 @@ use stomp_tokio::{AckMode, Client, Config, Message, Receipt, State, Subscription
 use tokio::time::timeout;
 
 use crate::network::{Condition, Network, Upstream};
-use crate::server::{Endpoint, Server};
+use crate::server::{Endpoint, Server, Transport};
 
 /// How long to watch for something that must not happen. A slow machine causes no false failure.
 pub(crate) const QUIET: Duration = Duration::from_millis(300);
@@ -28,6 +28,7 @@ pub(crate) fn ensure(holds: bool, what: &str, evidence: impl Debug) -> Verdict {
 
 pub(crate) struct Fixture {
     pub(crate) server: Server,
+    pub(crate) transport: Transport,
     pub(crate) upstream: Upstream,
     pub(crate) network: Network,
     pub(crate) queue: String,
@@ -43,6 +44,7 @@ pub(crate) struct Fixture {
 impl Fixture {
     pub(crate) async fn new(server: Server, endpoint: Endpoint, timeout: Duration) -> Self {
         let is_quick = stomp_test::quick_or_full(!matches!(endpoint, Endpoint::Url(_)), false);
+        let transport = endpoint.transport();
         let (config, upstream) = endpoint.start().await;
         let limits = Limits { disconnect_timeout: HANDSHAKE_TIMEOUT, ..Limits::CLIENT };
         let config = config.connect_timeout(HANDSHAKE_TIMEOUT).limits(limits);
@@ -50,6 +52,7 @@ impl Fixture {
         let network = Network::new(upstream.clone());
         Self {
             server,
+            transport,
             upstream,
             network,
             queue,

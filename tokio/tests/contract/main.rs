@@ -30,6 +30,7 @@ mod blocking;
 mod cluster;
 mod crashes;
 mod delivery_limits;
+mod denied_queues;
 mod odd_frames;
 mod spring_binary;
 mod spring_slow_reader;
