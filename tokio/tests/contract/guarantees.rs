@@ -52,10 +52,12 @@ const CLOSES_SILENTLY: &str = "Over WebSocket, RabbitMQ closes the connection wi
     the result is `Unknown`.";
 const NOT_RELAYED: &str = "This is not checked through the relay.";
 const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the ERROR. \
-    The retries are still limited, but `status` may not show the refusal.";
+    The retries of a resubscription are still limited, but `status` may not show the refusal. A new \
+    `subscribe` fails with `ConnectionLost` once RabbitMQ has closed three sessions in that way.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
-const RETURNED_ONCE: &str = "A quorum queue's message is returned only on its first delivery. The \
-    return counts against the delivery limit, and can lose the message if that is 1.";
+const DELIVERY_COUNT: &str = "A quorum queue's message is not returned if an earlier session left it \
+    unacknowledged. Before RabbitMQ 4.3, it is returned only on its first delivery. There the return \
+    counts against the delivery limit, and can lose the message if that is 1.";
 const FAILED_NACK: &str = "A NACK in a transaction makes the commit fail.";
 const EARLY_ERROR: &str = "An ERROR of the Spring application names no frame, and can overtake the \
     receipts of its broker. Subscribe one at a time.";
@@ -151,7 +153,7 @@ guarantees! {
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
 
     ending::untaken_messages_return: "Other consumers get the untaken messages after unsubscribing",
-        Testing => No(KEEPS_UNTAKEN), StompBroker | RabbitMq => YesIf(RETURNED_ONCE),
+        Testing => No(KEEPS_UNTAKEN), StompBroker | RabbitMq => YesIf(DELIVERY_COUNT),
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     ending::acks_before_unsubscribe_take_effect:
         "A burst of ACKs takes effect if you drop or unsubscribe before `disconnect`",
