@@ -19,7 +19,8 @@ use crate::credentials::Credentials;
 ///
 /// ActiveMQ and Artemis expect the host name. The default virtual host of RabbitMQ is `/`: write it
 /// as `%2F`, as in `stomp://localhost/%2F`. In a user or a passcode, write `#`, `/` and `?` as `%23`, `%2F` and
-/// `%3F`.
+/// `%3F`, or pass them unescaped to [`Config::login`](crate::Config::login) and
+/// [`Config::passcode`](crate::Config::passcode).
 ///
 /// A URL that evidently lacks these escapes is refused, such as `stomp://u:p@ss/w@broker:61613`. Without the
 /// port, that URL has the same form as `stomp://u:p@broker/team@prod`, and is read like it, as RFC 3986

@@ -39,6 +39,8 @@ use crate::profile::{ErrorClass, Peer, Profile};
 pub struct Config {
     pub(crate) addresses: Vec<Address>,
     pub(crate) connector: Option<Connector>,
+    login: Option<String>,
+    passcode: Option<String>,
     credentials: Option<Source<Credentials>>,
     headers: Vec<(String, String)>,
     header_source: Option<Source<Vec<(String, String)>>>,
@@ -115,6 +117,8 @@ impl Config {
     pub fn new(address: Address) -> Self {
         Self {
             addresses: vec![address],
+            login: None,
+            passcode: None,
             credentials: None,
             connector: None,
             headers: Vec::new(),
@@ -230,7 +234,31 @@ impl Config {
         self
     }
 
-    /// Sets a function that supplies the credentials, in place of those in the URL.
+    /// Sets the user name for every address, including [failover addresses](Self::or). Default: the one
+    /// in each URL, if any.
+    ///
+    /// It needs no percent-encoding, and leaves a URL's passcode in effect.
+    /// [`credentials`](Self::credentials) overrides it.
+    #[doc(alias = "username")]
+    pub fn login(mut self, login: impl Into<String>) -> Self {
+        self.login = Some(login.into());
+        self
+    }
+
+    /// Sets the password for every address, including [failover addresses](Self::or). Default: the one
+    /// in each URL, if any.
+    ///
+    /// It needs no percent-encoding, and leaves a URL's user name in effect.
+    /// [`credentials`](Self::credentials) overrides it. For a password with a backslash, see
+    /// [`escape_connect`](Self::escape_connect).
+    #[doc(alias = "password")]
+    pub fn passcode(mut self, passcode: impl Into<String>) -> Self {
+        self.passcode = Some(passcode.into());
+        self
+    }
+
+    /// Sets a function that supplies the credentials. They replace those in the URL, and those of
+    /// [`login`](Self::login) and [`passcode`](Self::passcode), in any order of calls.
     ///
     /// It is called for each connection attempt, so it can refresh a token. An error fails the attempt with
     /// [`ConnectError::Credentials`].
@@ -419,10 +447,7 @@ impl Config {
 
     /// Builds the protocol configuration for one connection, with fresh credentials and headers.
     pub(crate) async fn session(&self, address: &Address) -> Result<ClientConfig, ConnectError> {
-        let credentials = match &self.credentials {
-            Some(source) => Some(source().await.map_err(ConnectError::Credentials)?),
-            None => address.credentials.clone(),
-        };
+        let (login, passcode) = self.login_and_passcode(address).await?;
         let limits = Limits { connect_timeout: self.connect_timeout, ..self.limits.clone() };
         let fresh_headers = match &self.header_source {
             Some(source) => source().await.map_err(ConnectError::Credentials)?,
@@ -443,13 +468,31 @@ impl Config {
         if self.escapes_connect {
             config = config.escape_connect();
         }
-        if let Some(Credentials { login, passcode }) = credentials {
-            config = config.login(login).passcode(passcode);
+        if let Some(login) = login {
+            config = config.login(login);
+        }
+        if let Some(passcode) = passcode {
+            config = config.passcode(passcode);
         }
         for (name, value) in self.headers.iter().chain(&fresh_headers) {
             config = config.header(name, value);
         }
         Ok(config)
+    }
+
+    /// Takes each of the two from the first place that has it: the function, its setter, the URL.
+    async fn login_and_passcode(
+        &self,
+        address: &Address,
+    ) -> Result<(Option<String>, Option<String>), ConnectError> {
+        if let Some(source) = &self.credentials {
+            let fresh = source().await.map_err(ConnectError::Credentials)?;
+            return Ok((Some(fresh.login), Some(fresh.passcode)));
+        }
+        let in_url = address.credentials.as_ref();
+        let login = self.login.as_ref().or(in_url.map(|url| &url.login));
+        let passcode = self.passcode.as_ref().or(in_url.map(|url| &url.passcode));
+        Ok((login.cloned(), passcode.cloned()))
     }
 }
 

@@ -8,6 +8,7 @@ mod batching;
 mod connecting;
 mod errors;
 mod held_acks;
+mod logging_in;
 mod logs;
 mod outages;
 mod peer;
