@@ -1,5 +1,6 @@
 //! The handles that the application holds. `Client` creates the others.
 
+mod draft;
 mod message;
 mod request;
 mod send;

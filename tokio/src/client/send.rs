@@ -11,9 +11,11 @@ use stomp_proto::codec::{ContentLength, EncodeError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::draft::Draft;
+use super::message::Message;
 use crate::error::{CallError, SendError};
 use crate::task::Shared;
-use crate::task::call::{Operation, OutgoingMessage};
+use crate::task::call::Operation;
 use crate::task::signals::LossCursor;
 
 /// A builder for a message, returned by [`Client::send`](crate::Client::send). Await it to send.
@@ -35,7 +37,7 @@ pub struct Send<'a> {
     /// Tracks the lost frames that `flush` must report. `None` for a reply to a message, because
     /// subscribing has already enabled that tracking.
     losses: Option<&'a LossCursor>,
-    message: OutgoingMessage,
+    draft: Draft,
     lifetime: Option<Duration>,
     /// The reason the message must not be sent, if that is known already.
     refusal: Option<EncodeError>,
@@ -57,7 +59,7 @@ impl<'a> Send<'a> {
         Self {
             shared,
             losses,
-            message: OutgoingMessage::new(destination, shared.uses_receipts),
+            draft: Draft::new(destination, shared.uses_receipts),
             lifetime: None,
             refusal: None,
         }
@@ -71,23 +73,74 @@ impl<'a> Send<'a> {
 
     /// Adds a header.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.message.headers.push((name.into(), value.into()));
+        self.draft.message.headers.push((name.into(), value.into()));
+        self
+    }
+
+    /// Removes the headers with this name that you have added so far, and keeps
+    /// [`forward`](Self::forward) from copying any, whether you call it earlier or later.
+    ///
+    /// Names are case-sensitive. The headers that the client writes itself, such as `destination`,
+    /// are not affected.
+    pub fn remove_header(mut self, name: impl AsRef<str>) -> Self {
+        self.draft.remove_header(name.as_ref());
+        self
+    }
+
+    /// Copies the body and the headers of a received message, for example to move it to a queue for
+    /// failures. The destination stays the one that you passed to `send`.
+    ///
+    /// ```
+    /// # use stomp_tokio::{Client, Message};
+    /// # async fn fail(client: Client, job: Message) -> Result<(), Box<dyn std::error::Error>> {
+    /// client.send("/queue/jobs.failed").forward(&job).header("persistent", "true").await?;
+    /// job.ack().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// A [header](Self::header) that you add, before or after this call, replaces the copied ones of
+    /// that name. To replace the body, call [`body`](Self::body) afterwards. A second `forward`
+    /// replaces what the first one copied.
+    ///
+    /// # Headers that are not copied
+    ///
+    /// | headers | reason |
+    /// |---|---|
+    /// | `destination`, `message-id`, `subscription`, `ack`, `receipt`, `transaction` | They belong to the session that received the message. |
+    /// | `durable`, `auto-delete`, `exclusive`, and `persistent` unless it is `true` | RabbitMQ would declare the new queue with these flags, and could delete it along with the copy. |
+    /// | `x-queue-type`, `x-dead-letter-exchange`, `x-dead-letter-routing-key`, `x-max-age`, `x-expires`, `x-message-ttl`, `x-max-length`, `x-max-length-bytes`, `x-max-priority`, `x-stream-max-segment-size-bytes`, `x-stream-filter-size-bytes` | RabbitMQ would declare the new queue with these arguments. |
+    /// | `expiration`, `expires` | The copy would expire. Set an expiry again if you want one. |
+    /// | `user-id` | RabbitMQ ends the session if it names another user. |
+    /// | `redelivered`, `x-delivery-count`, `x-acquired-count`, `x-stream-offset`, `scheduledJobId` | They describe the delivery of the original. |
+    ///
+    /// [Malformed lines](Message::malformed_headers) are dropped. Every other header is copied,
+    /// **including a token such as `authorization`**: use [`remove_header`](Self::remove_header) to
+    /// leave it out. The copy is persistent only if the original is, so set `persistent:true` when you
+    /// send to a queue for failures.
+    ///
+    /// A message keeps its type on ActiveMQ, unless its body is empty: `content-length` is written if
+    /// the original had it, and otherwise only if the body is not UTF-8 or contains a NUL.
+    /// [`content_length`](Self::content_length) overrides that.
+    #[doc(alias = "relay")]
+    pub fn forward(mut self, message: &Message) -> Self {
+        self.draft.forward(message);
         self
     }
 
     /// Sets the body, which is empty by default.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
-        self.message.body = body.into();
+        self.draft.message.body = body.into();
         self
     }
 
     /// Sets whether the `content-length` header is written. The default is
-    /// [`ContentLength::Automatic`].
+    /// [`ContentLength::Automatic`], except for a [forwarded](Self::forward) message.
     ///
     /// With [`ContentLength::Omit`], ActiveMQ and Artemis create a JMS `TextMessage`, and a body
     /// that contains a NUL is refused.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
-        self.message.content_length = content_length;
+        self.draft.content_length = Some(content_length);
         self
     }
 
@@ -109,7 +162,7 @@ impl<'a> Send<'a> {
     /// Spring's broker relay, for example, confirms messages to `/queue` but not to `/app`. See
     /// [`no_receipt`](Self::no_receipt) for what `Ok` means without one.
     pub fn receipt(mut self, has_receipt: bool) -> Self {
-        self.message.has_receipt = has_receipt;
+        self.draft.message.has_receipt = has_receipt;
         self
     }
 
@@ -153,13 +206,13 @@ impl<'a> Send<'a> {
     }
 
     fn into_operation(self) -> Operation {
-        if !self.message.has_receipt {
+        if !self.draft.message.has_receipt {
             if let Some(losses) = self.losses {
                 losses.arm(&self.shared.signals);
             }
         }
         let expires = self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
-        Operation::send(self.message, expires)
+        Operation::send(self.draft.finish(), expires)
     }
 }
 
@@ -187,8 +240,8 @@ impl<'a> IntoFuture for Send<'a> {
 impl fmt::Debug for Send<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Send")
-            .field("destination", &self.message.destination)
-            .field("body_len", &self.message.body.len())
+            .field("destination", &self.draft.message.destination)
+            .field("body_len", &self.draft.message.body.len())
             .finish_non_exhaustive()
     }
 }

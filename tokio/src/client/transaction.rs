@@ -7,10 +7,11 @@ use core::pin::Pin;
 use bytes::Bytes;
 use stomp_proto::codec::ContentLength;
 
+use super::draft::Draft;
 use super::message::Message;
 use crate::error::Error;
 use crate::task::Claim;
-use crate::task::call::{Operation, OutgoingMessage};
+use crate::task::call::Operation;
 use crate::task::unacked::Verdict;
 
 /// An open transaction, returned by [`Client::begin`](crate::Client::begin). Dropping it aborts it.
@@ -74,8 +75,8 @@ impl Transaction {
     ///
     /// These messages do not count against [`max_pending`](crate::Config::max_pending).
     pub fn send(&self, destination: impl Into<String>) -> TransactionSend<'_> {
-        let message = OutgoingMessage::new(destination.into(), self.claim.shared.uses_receipts);
-        TransactionSend { transaction: self, message }
+        let draft = Draft::new(destination.into(), self.claim.shared.uses_receipts);
+        TransactionSend { transaction: self, draft }
     }
 
     /// Acknowledges a message as part of the transaction.
@@ -180,36 +181,51 @@ impl fmt::Debug for Transaction {
 #[must_use = "a message is sent when it is awaited"]
 pub struct TransactionSend<'a> {
     transaction: &'a Transaction,
-    message: OutgoingMessage,
+    draft: Draft,
 }
 
 impl TransactionSend<'_> {
     /// Adds a header.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.message.headers.push((name.into(), value.into()));
+        self.draft.message.headers.push((name.into(), value.into()));
+        self
+    }
+
+    /// Removes the headers with this name, as [`Send::remove_header`](crate::Send::remove_header)
+    /// does.
+    pub fn remove_header(mut self, name: impl AsRef<str>) -> Self {
+        self.draft.remove_header(name.as_ref());
+        self
+    }
+
+    /// Copies the body and the headers of a received message. [`Send::forward`](crate::Send::forward)
+    /// lists the headers that are left out.
+    #[doc(alias = "relay")]
+    pub fn forward(mut self, message: &Message) -> Self {
+        self.draft.forward(message);
         self
     }
 
     /// Sets the body, which is empty by default.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
-        self.message.body = body.into();
+        self.draft.message.body = body.into();
         self
     }
 
     /// Sets whether this message asks for a receipt, for which [`Transaction::commit`] then waits.
     /// The default is [`Config::receipts`](crate::Config::receipts).
     pub fn receipt(mut self, has_receipt: bool) -> Self {
-        self.message.has_receipt = has_receipt;
+        self.draft.message.has_receipt = has_receipt;
         self
     }
 
     /// Sets whether the `content-length` header is written. The default is
-    /// [`ContentLength::Automatic`].
+    /// [`ContentLength::Automatic`], except for a [forwarded](Self::forward) message.
     ///
     /// With [`ContentLength::Omit`], ActiveMQ and Artemis create a JMS `TextMessage`, and a body
     /// that contains a NUL is refused.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
-        self.message.content_length = content_length;
+        self.draft.content_length = Some(content_length);
         self
     }
 }
@@ -220,7 +236,8 @@ impl<'a> IntoFuture for TransactionSend<'a> {
 
     fn into_future(self) -> Self::IntoFuture {
         let Claim { shared, key } = &self.transaction.claim;
-        let operation = Operation::SendInTransaction { message: self.message, transaction: *key };
+        let operation =
+            Operation::SendInTransaction { message: self.draft.finish(), transaction: *key };
         Box::pin(shared.call(operation))
     }
 }
@@ -228,8 +245,8 @@ impl<'a> IntoFuture for TransactionSend<'a> {
 impl fmt::Debug for TransactionSend<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TransactionSend")
-            .field("destination", &self.message.destination)
-            .field("body_len", &self.message.body.len())
+            .field("destination", &self.draft.message.destination)
+            .field("body_len", &self.draft.message.body.len())
             .finish_non_exhaustive()
     }
 }

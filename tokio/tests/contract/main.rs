@@ -31,6 +31,7 @@ mod cluster;
 mod crashes;
 mod delivery_limits;
 mod denied_queues;
+mod forwarding;
 mod odd_frames;
 mod spring_binary;
 mod spring_slow_reader;

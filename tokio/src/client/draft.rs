@@ -1,0 +1,133 @@
+//! A message while it is being built, and the rules for forwarding a received one.
+
+use stomp_proto::Headers;
+use stomp_proto::codec::ContentLength;
+
+use super::message::Message;
+use crate::task::call::OutgoingMessage;
+
+/// The headers that belong to the session of a received message. The core's `relay` omits the same.
+const SESSION_HEADERS: [&str; 7] = [
+    "destination",
+    "content-length",
+    "receipt",
+    "transaction",
+    "message-id",
+    "subscription",
+    "ack",
+];
+
+/// RabbitMQ declares the destination of a SEND with these flags.
+const QUEUE_FLAGS: [&str; 3] = ["durable", "auto-delete", "exclusive"];
+
+/// RabbitMQ declares the destination of a SEND with these arguments. A test compares them with those
+/// of `stomp_proto::destination`.
+const QUEUE_ARGUMENTS: [&str; 11] = [
+    "x-queue-type",
+    "x-dead-letter-exchange",
+    "x-dead-letter-routing-key",
+    "x-max-age",
+    "x-expires",
+    "x-message-ttl",
+    "x-max-length",
+    "x-max-length-bytes",
+    "x-max-priority",
+    "x-stream-max-segment-size-bytes",
+    "x-stream-filter-size-bytes",
+];
+
+/// The headers that apply only to the original message: its expiry, sender and deliveries.
+const ORIGINAL_HEADERS: [&str; 8] = [
+    "expiration",
+    "expires",
+    "user-id",
+    "redelivered",
+    "x-delivery-count",
+    "x-acquired-count",
+    "x-stream-offset",
+    "scheduledJobId",
+];
+
+/// The contents of a [`Send`](crate::Send) or a [`TransactionSend`](crate::TransactionSend).
+///
+/// What `forward` copies is kept apart until [`finish`](Self::finish), so that the caller's own
+/// settings take precedence in any order of calls.
+pub(super) struct Draft {
+    pub(super) message: OutgoingMessage,
+    /// The caller's choice, if there is one.
+    pub(super) content_length: Option<ContentLength>,
+    forwarded: Option<Forwarded>,
+    removed_names: Vec<String>,
+}
+
+struct Forwarded {
+    headers: Vec<(String, String)>,
+    had_length: bool,
+}
+
+impl Draft {
+    pub(super) fn new(destination: String, has_receipt: bool) -> Self {
+        Self {
+            message: OutgoingMessage::new(destination, has_receipt),
+            content_length: None,
+            forwarded: None,
+            removed_names: Vec::new(),
+        }
+    }
+
+    pub(super) fn forward(&mut self, original: &Message) {
+        self.message.body = original.body().clone();
+        self.forwarded = Some(Forwarded {
+            headers: forwardable(original.headers()),
+            had_length: original.header("content-length").is_some(),
+        });
+    }
+
+    pub(super) fn remove_header(&mut self, name: &str) {
+        self.message.headers.retain(|(added, _)| added != name);
+        self.removed_names.push(name.to_owned());
+    }
+
+    pub(super) fn finish(self) -> OutgoingMessage {
+        let mut message = self.message;
+        if let Some(Forwarded { mut headers, had_length }) = self.forwarded {
+            headers.retain(|(name, _)| {
+                let is_overridden = message.headers.iter().any(|(added, _)| added == name);
+                !is_overridden && !self.removed_names.contains(name)
+            });
+            message.headers.append(&mut headers);
+            // ActiveMQ reads a message without `content-length` as text.
+            if !had_length && is_text(&message.body) {
+                message.content_length = ContentLength::Omit;
+            }
+        }
+        if let Some(content_length) = self.content_length {
+            message.content_length = content_length;
+        }
+        message
+    }
+}
+
+/// Copies the headers that are safe to send to another destination.
+fn forwardable(headers: Headers<'_>) -> Vec<(String, String)> {
+    // RabbitMQ also reads this header as `durable`, so `false` would declare an exclusive queue.
+    let is_persistent = headers.get("persistent").as_deref() == Some("true");
+    let omitted: [&[&str]; 4] =
+        [&SESSION_HEADERS, &QUEUE_FLAGS, &QUEUE_ARGUMENTS, &ORIGINAL_HEADERS];
+    let mut copies = Vec::new();
+    for header in headers {
+        let name = header.name();
+        let is_omitted = match &*name {
+            "persistent" => !is_persistent,
+            name => omitted.iter().any(|names| names.contains(&name)),
+        };
+        if !is_omitted {
+            copies.push((name.into_owned(), header.value().into_owned()));
+        }
+    }
+    copies
+}
+
+fn is_text(body: &[u8]) -> bool {
+    !body.contains(&0) && core::str::from_utf8(body).is_ok()
+}

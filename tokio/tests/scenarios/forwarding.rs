@@ -1,0 +1,192 @@
+//! The SEND frames that `forward` and `remove_header` produce.
+
+use std::collections::BTreeSet;
+
+use stomp_proto::codec::ContentLength;
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{Client, Message, Send};
+
+use crate::peer::{Connection, config, header, start, within_a_second};
+
+/// A session that has received one message.
+struct Session {
+    client: Client,
+    connection: Connection,
+    original: Message,
+}
+
+impl Session {
+    /// Receives a MESSAGE with these additional header lines.
+    async fn receive(headers: &str, body: &str) -> Self {
+        let (client, _peer, mut connection) = start(config().receipts(false)).await;
+        let mut jobs = connection.confirm_subscribe(client.subscribe("/a")).await;
+        let head = "MESSAGE\nsubscription:1\nmessage-id:m\nack:m\ndestination:/a";
+        connection.write(&format!("{head}\n{headers}\n{body}\0")).await;
+        let original = within_a_second(jobs.next()).await.unwrap();
+        drop(jobs);
+        assert!(connection.frame().await.starts_with("UNSUBSCRIBE"));
+        Self { client, connection, original }
+    }
+
+    /// Sends a message to `/b`, and returns what follows the `destination` line.
+    async fn sent(&mut self, build: impl for<'a> FnOnce(Send<'a>, &Message) -> Send<'a>) -> String {
+        build(self.client.send("/b"), &self.original).await.unwrap();
+        self.read_send().await
+    }
+
+    async fn forwarded(&mut self) -> String {
+        self.client.send("/b").forward(&self.original).await.unwrap();
+        self.read_send().await
+    }
+
+    async fn read_send(&mut self) -> String {
+        let frame = self.connection.read_available().await;
+        let rest = frame.strip_prefix("SEND\ndestination:/b\n").unwrap();
+        rest.strip_suffix('\0').unwrap().to_owned()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn headers_keep_their_order_and_repeats_and_malformed_lines_are_dropped() {
+    let headers = "b:1\nbroken\nauthorization:a\\cb\nbad:\\t\nb:2\nExpires:3\nx-custom:4\n";
+    let mut session = Session::receive(headers, "job").await;
+    assert_eq!(session.original.malformed_headers().count(), 2);
+    let expected = "b:1\nauthorization:a\\cb\nb:2\nExpires:3\nx-custom:4\n\njob";
+    assert_eq!(session.forwarded().await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn headers_of_the_session_the_queue_and_the_delivery_are_omitted_and_documented() {
+    const OMITTED: &str = "receipt transaction durable auto-delete exclusive expiration expires \
+        user-id redelivered x-delivery-count x-acquired-count x-stream-offset scheduledJobId";
+    let arguments = argument_names(include_str!("../../../src/destination/queue.rs"));
+    for name in OMITTED.split(' ').chain(arguments.iter().map(String::as_str)) {
+        let mut session = Session::receive(&format!("{name}:true\na:1\n{name}:2\n"), "").await;
+        assert_eq!(session.forwarded().await, "a:1\n\n", "{name}");
+        assert!(include_str!("../../src/client/send.rs").contains(&format!("`{name}`")), "{name}");
+    }
+}
+
+/// Returns the header names in a source file's arrays whose names end with `_ARGUMENTS`.
+fn argument_names(source: &str) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for array in source.split("_ARGUMENTS: [&str; ").skip(1) {
+        let (len, rest) = array.split_once("] =").unwrap();
+        let (items, _) = rest.split_once(';').unwrap();
+        let items = items.split([',', '[', ']']).map(str::trim).filter(|item| !item.is_empty());
+        // An item is a literal, or a constant that is named after its value.
+        let items: Vec<_> =
+            items.map(|item| item.trim_matches('"').to_lowercase().replace('_', "-")).collect();
+        assert_eq!(items.len().to_string(), len, "{items:?}");
+        names.extend(items);
+    }
+    names
+}
+
+#[test]
+fn queue_arguments_are_those_of_the_core() {
+    let of_core = argument_names(include_str!("../../../src/destination/queue.rs"));
+    assert!(of_core.contains("x-queue-type") && of_core.contains("x-message-ttl"), "{of_core:?}");
+    assert_eq!(argument_names(include_str!("../../src/client/draft.rs")), of_core);
+}
+
+#[tokio::test(start_paused = true)]
+async fn persistent_is_copied_only_if_it_is_true() {
+    for (headers, expected) in [
+        ("persistent:true\n", "persistent:true\n\n"),
+        ("persistent:false\n", "\n"),
+        ("persistent:yes\n", "\n"),
+        ("persistent:false\npersistent:true\n", "\n"),
+    ] {
+        assert_eq!(Session::receive(headers, "").await.forwarded().await, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn added_headers_win_before_and_after_the_call() {
+    let mut session = Session::receive("a:old\nb:old\na:older\nc:old\nexpires:1\n", "").await;
+    let sent = session.sent(|send, original| {
+        let send = send.header("a", "new").header("x-queue-type", "quorum").forward(original);
+        send.header("b", "new").header("expires", "2")
+    });
+    assert_eq!(sent.await, "a:new\nx-queue-type:quorum\nb:new\nexpires:2\nc:old\n\n");
+}
+
+#[tokio::test(start_paused = true)]
+async fn removed_headers_are_not_copied_in_any_order_of_calls() {
+    let mut session = Session::receive("a:1\nb:2\na:3\nb:4\nA:5\nc:6\n", "").await;
+    let sent = session.sent(|send, original| {
+        let send = send.remove_header("a").forward(original).remove_header("b");
+        send.remove_header("c").header("c", "new")
+    });
+    assert_eq!(sent.await, "c:new\nA:5\n\n");
+}
+
+#[tokio::test(start_paused = true)]
+async fn remove_header_removes_added_headers_but_not_those_of_the_client() {
+    let mut session = Session::receive("", "").await;
+    let sent = session.sent(|send, _| {
+        let send = send.header("a", "1").header("b", "2").header("a", "3").body("job");
+        send.remove_header("a").remove_header("destination").remove_header("content-length")
+    });
+    assert_eq!(sent.await, "b:2\ncontent-length:3\n\njob");
+}
+
+#[tokio::test(start_paused = true)]
+async fn second_forward_replaces_the_first() {
+    let first = Session::receive("a:1\ncontent-length:5\n", "first").await;
+    let mut second = Session::receive("b:2\n", "second").await;
+    let sent = second.sent(|send, original| send.forward(&first.original).forward(original));
+    assert_eq!(sent.await, "b:2\n\nsecond");
+}
+
+#[tokio::test(start_paused = true)]
+async fn content_length_is_written_if_the_original_had_it_or_the_body_needs_it() {
+    for (headers, body, expected) in [
+        ("content-length:3\n", "job", "content-length:3\n\njob"),
+        ("content-length:3\n", "longer", "content-length:6\n\nlonger"),
+        ("", "job", "\njob"),
+        ("", "", "\n"),
+        ("", "a\0b", "content-length:3\n\na\0b"),
+    ] {
+        let mut session = Session::receive(headers, "job").await;
+        assert_eq!(
+            session.sent(|send, original| send.forward(original).body(body)).await,
+            expected
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn text_that_is_replaced_by_binary_data_gets_a_length() {
+    let session = Session::receive("", "job").await;
+    let broker = Broker::strict();
+    let client = broker.config().connect().await.unwrap();
+    client.send("/queue/b").forward(&session.original).body(&b"\xff"[..]).await.unwrap();
+    assert_eq!(broker.received().pop().unwrap().header("content-length").as_deref(), Some("1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn chosen_content_length_wins_before_and_after_the_call() {
+    let mut binary = Session::receive("content-length:3\n", "job").await;
+    let sent =
+        binary.sent(|send, original| send.content_length(ContentLength::Omit).forward(original));
+    assert_eq!(sent.await, "\njob");
+
+    let mut text = Session::receive("", "job").await;
+    let sent =
+        text.sent(|send, original| send.forward(original).content_length(ContentLength::Automatic));
+    assert_eq!(sent.await, "content-length:3\n\njob");
+}
+
+#[tokio::test(start_paused = true)]
+async fn transaction_follows_the_same_rules() {
+    let headers = "a:old\nb:2\nc:3\nexclusive:true\ntransaction:other\n";
+    let Session { client, mut connection, original } = Session::receive(headers, "job").await;
+    let transaction = client.begin().await.unwrap();
+    let begin = connection.frame().await;
+    transaction.send("/b").header("a", "new").forward(&original).remove_header("b").await.unwrap();
+    let id = header(&begin, "transaction").unwrap();
+    let expected = format!("SEND\ndestination:/b\ntransaction:{id}\na:new\nc:3\n\njob");
+    assert_eq!(connection.frame().await, expected);
+}
