@@ -14,6 +14,8 @@ mod rabbitmq_stream;
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/refused_login.rs"]
 mod refused_login;
+#[path = "readme/stopping.rs"]
+mod stopping;
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/worker.rs"]
 mod worker;

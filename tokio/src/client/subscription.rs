@@ -313,7 +313,7 @@ impl Subscription {
 
     /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages [go back to the
     /// broker](crate::guide#stopping), except in `auto` mode, and those that you hold can become
-    /// [stale](Message::is_stale).
+    /// [stale](Message::is_stale). To finish them first, use [`drain`](Self::drain) instead.
     ///
     /// # Errors
     ///

@@ -1,0 +1,44 @@
+//! Works on jobs until Ctrl-C, and then finishes those that it has received.
+#![expect(clippy::print_stdout, reason = "shows the result")]
+use std::time::Duration;
+
+use stomp_tokio::{AckMode, Client, Config, Message};
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+#[tokio::main]
+async fn main() -> Result<(), Error> {
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let queue = std::env::args().nth(2).unwrap_or("/queue/jobs".to_owned());
+    let client = Config::recommended(url.parse()?).connect().await?;
+    work(client, &queue, tokio::signal::ctrl_c()).await
+}
+
+pub(crate) async fn work(client: Client, queue: &str, stop: impl Future) -> Result<(), Error> {
+    let mut jobs = client.subscribe(queue).ack_mode(AckMode::ClientIndividual).prefetch(8).await?;
+    tokio::pin!(stop);
+    loop {
+        tokio::select! {
+            biased;
+            _ = &mut stop => break,
+            job = jobs.next() => finish(job.ok_or("subscription ended")?).await,
+        }
+    }
+
+    jobs.drain();
+    while let Some(job) = jobs.next().await {
+        finish(job).await;
+    }
+    drop(jobs);
+    client.disconnect().await;
+    Ok(())
+}
+
+async fn finish(job: Message) {
+    if job.is_stale() {
+        return; // Its connection was lost, so the broker delivers it again.
+    }
+    tokio::time::sleep(Duration::from_millis(100)).await; // Your work goes here.
+    println!("{:?}", job.body());
+    let _ = job.ack().await; // If this fails, the broker delivers the job again.
+}

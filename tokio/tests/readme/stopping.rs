@@ -1,0 +1,161 @@
+//! Runs the program of the guide's "Stopping", and counts what the queue holds afterwards.
+
+#[expect(dead_code, reason = "`main` runs as a process")]
+#[path = "../../examples/stop.rs"]
+mod stop;
+
+use core::time::Duration;
+
+use stomp_tokio::testing::Broker;
+use tokio::time::{Instant, sleep};
+
+use crate::with_timeout;
+
+const QUEUE: &str = "/queue/jobs";
+/// The program needs 100 ms for a job, so at this time it is in the middle of the third.
+const DURING_THIRD_JOB: Duration = Duration::from_millis(250);
+
+/// Works on a queue of 100 jobs until `stop` completes, and returns how many are left.
+async fn jobs_left_after(stop: impl AsyncFnOnce(&Broker)) -> usize {
+    let broker = Broker::strict();
+    (0..100).for_each(|_| broker.put(QUEUE, "job"));
+    let client = broker.config().connect().await.unwrap();
+    let (signal, signalled) = tokio::sync::oneshot::channel();
+    let (result, ()) = tokio::join!(with_timeout(stop::work(client, QUEUE, signalled)), async {
+        stop(&broker).await;
+        signal.send(()).unwrap();
+    });
+    result.unwrap();
+    assert_eq!([broker.unacknowledged(QUEUE), broker.consumers(QUEUE)], [0, 0]);
+    broker.waiting(QUEUE)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_running_job_and_the_buffered_ones_are_finished() {
+    let left = jobs_left_after(async |_| sleep(DURING_THIRD_JOB).await).await;
+    // Seven jobs are buffered, and the ACK of the third can let an eighth in before `drain`.
+    assert!([100 - 3 - 7, 100 - 3 - 8].contains(&left), "{left}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn stale_jobs_are_skipped_during_an_outage() {
+    let start = Instant::now();
+    let left = jobs_left_after(async |broker| {
+        sleep(DURING_THIRD_JOB).await;
+        broker.stop();
+    });
+    assert_eq!(left.await, 100 - 2);
+    assert!(start.elapsed() < Duration::from_millis(400), "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_worker_stops_after_it_has_reconnected() {
+    for end_session in [Broker::cut, Broker::restart] {
+        let left = jobs_left_after(async |broker| {
+            sleep(DURING_THIRD_JOB).await;
+            end_session(broker);
+            sleep(Duration::from_secs(30)).await;
+        });
+        assert_eq!(left.await, 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_worker_fails_if_its_subscription_ends() {
+    let broker = Broker::strict();
+    let client = broker.config().connect().await.unwrap();
+    let work = with_timeout(stop::work(client.clone(), QUEUE, core::future::pending::<()>()));
+    let (result, ()) = tokio::join!(work, async {
+        sleep(DURING_THIRD_JOB).await;
+        client.disconnect().await;
+    });
+    assert_eq!(result.unwrap_err().to_string(), "subscription ended");
+}
+
+/// Runs the program as a process, and sends it the signal of Ctrl-C.
+#[cfg(unix)]
+mod on_a_signal {
+    use core::time::Duration;
+    use std::process::Stdio;
+
+    use stomp_tokio::Client;
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::process::Command;
+    use tokio::time::timeout;
+
+    use crate::{example, local_url, start_broker, url, with_timeout};
+
+    /// The program would need longer for these than the test may take.
+    const JOBS: usize = 700;
+
+    #[tokio::test]
+    async fn each_job_is_finished_or_left_in_memory() {
+        assert_each_job_is_finished_or_left(&local_url(start_broker().await), None).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY"]
+    async fn each_job_is_finished_or_left_in_rabbitmq() {
+        for server in ["RABBITMQ", "GATEWAY"] {
+            for kind in ["classic", "quorum"] {
+                assert_each_job_is_finished_or_left(&url(server), Some(kind)).await;
+            }
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "needs STOMP_ACTIVEMQ"]
+    async fn each_job_is_finished_or_left_in_activemq() {
+        assert_each_job_is_finished_or_left(&url("ACTIVEMQ"), None).await;
+    }
+
+    async fn assert_each_job_is_finished_or_left(url: &str, queue_type: Option<&str>) {
+        let client = Client::connect(url).await.unwrap();
+        let mut queue = format!("/queue/stop-{}", fastrand::u64(..));
+        if let Some(kind) = queue_type {
+            let declare = client.subscribe(&queue).header("x-queue-type", kind);
+            declare.await.unwrap().unsubscribe().await.unwrap();
+            queue.insert_str(0, "/amq");
+        }
+        let mut receipts = Vec::new();
+        for job in 0..JOBS {
+            receipts.push(client.send(&queue).body(job.to_string()).start().await);
+        }
+        with_timeout(futures_util::future::try_join_all(receipts)).await.unwrap();
+
+        let finished = with_timeout(run_and_interrupt(url, &queue)).await;
+        let left = with_timeout(consume(&client, &queue, JOBS - finished.len())).await;
+        let mut jobs = [&*finished, &*left].concat();
+        jobs.sort_unstable();
+        assert!(jobs.into_iter().eq(0..JOBS), "{url} {queue_type:?}: {finished:?} and {left:?}");
+        client.disconnect().await;
+    }
+
+    /// Interrupts the program after its third job, and returns all jobs that it has finished.
+    async fn run_and_interrupt(url: &str, queue: &str) -> Vec<usize> {
+        let mut worker = example("stop", url).arg(queue).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(worker.stdout.take().unwrap()).lines();
+        let mut finished = Vec::new();
+        while let Some(line) = lines.next_line().await.unwrap() {
+            finished.push(line.trim_matches(['b', '"']).parse().unwrap());
+            if finished.len() == 3 {
+                let kill = format!("kill -INT {}", worker.id().unwrap());
+                assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
+            }
+        }
+        let status = worker.wait().await.unwrap();
+        assert!(status.success(), "{url}: {status}");
+        finished
+    }
+
+    /// Consumes the expected number of jobs, and any that follow shortly after them.
+    async fn consume(client: &Client, queue: &str, expected: usize) -> Vec<usize> {
+        let mut messages = client.subscribe(queue).await.unwrap();
+        let mut jobs = Vec::new();
+        loop {
+            let wait = Duration::from_millis(if jobs.len() < expected { 30_000 } else { 500 });
+            let Ok(job) = timeout(wait, messages.next()).await else { return jobs };
+            jobs.push(String::from_utf8_lossy(job.unwrap().body()).parse().unwrap());
+        }
+    }
+}
