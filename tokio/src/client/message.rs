@@ -174,9 +174,9 @@ impl Message {
     /// Reports to the broker that the message was not consumed. Otherwise it works like
     /// [`Message::ack`].
     ///
-    /// * RabbitMQ redelivers the message at once, so one that always fails returns forever, or
-    ///   until a quorum queue's [delivery limit](crate::guide#delivery-limits) deletes it.
-    ///   Discard it with [`Message::nack_with`].
+    /// * RabbitMQ redelivers the message at once, so one that always fails returns forever. On
+    ///   4.2, but not on 4.3, a quorum queue deletes it at its
+    ///   [delivery limit](crate::guide#delivery-limits). Discard it with [`Message::nack_with`].
     /// * ActiveMQ moves a persistent message to its dead-letter queue, and discards any other. In
     ///   `client` mode, earlier messages are not affected.
     /// * Artemis discards the message.

@@ -52,9 +52,10 @@ pub struct Subscribe<'a> {
 ///   `client` mode on `stomp-broker`;
 /// * those of a subscription that ends while 16 transactions are open on `stomp-broker`, which
 ///   allows no more;
-/// * messages that a quorum queue has delivered before, because a NACK can count against its
-///   [delivery limit](crate::guide#delivery-limits). If that limit is 1, the queue deletes a
-///   returned message unless its next delivery is acknowledged.
+/// * messages of a quorum queue whose `x-delivery-count` is above 0, to protect them from its
+///   [delivery limit](crate::guide#delivery-limits). On RabbitMQ 4.3 only a lost session raises
+///   that count. On 4.2 a NACK does too, so there a message is returned once, and a queue with a
+///   limit of 1 deletes it unless its next delivery is acknowledged.
 ///
 /// To have nothing to return, [stop after a job](crate::guide#stopping-after-a-job).
 pub struct Subscription {
