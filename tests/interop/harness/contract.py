@@ -83,7 +83,8 @@ def _run_suite(urls: dict[str, str], *filters: str) -> str:
 def check_recipes(urls: dict[str, str]) -> None:
     """Runs the programs of the guide. The Artemis recipe must work without an anycast prefix."""
     env = {**urls, "STOMP_ARTEMIS": urls["STOMP_ARTEMIS_MULTICAST"]}
-    status, out, err = output_of([*CARGO_TEST, "--test", "readme", "--", "--ignored"], env, TIMEOUT)
+    suites = ("--test", "readme", "--test", "programs")
+    status, out, err = output_of([*CARGO_TEST, *suites, "--", "--ignored"], env, TIMEOUT)
     passed = re.findall(r"^test (\S+) \.\.\. ok$", out, re.MULTILINE)
     if status != 0 or not passed:
         raise ProcessError(f"the recipes failed:\n{out}{err}")

@@ -1,7 +1,11 @@
 //! The guide's worker finishes, whatever its broker does.
 
+use std::collections::VecDeque;
+
 use stomp_proto::codec::{DecodeError, DecodeErrorKind};
-use stomp_proto::{HeartBeat, ProtocolError};
+use stomp_proto::server::{self, ConnectResponse, Delivery, SubscriptionId};
+use stomp_proto::{HeartBeat, ProtocolError, Server, ServerConfig};
+use stomp_test::rng::Rng;
 
 include!("../../../examples/programs/src/guide/worker.rs");
 
@@ -31,8 +35,98 @@ fn worker_acknowledges_and_disconnects_only_after_the_receipts() {
     assert_eq!(reply(&receipt(2)), "ACK\nid:a8\nreceipt:3\n\n\0");
     assert_eq!(reply(&receipt(3)), "");
     assert_eq!(reply(&receipt(1)), "ACK\nid:a7\nreceipt:4\n\n\0");
-    assert_eq!(reply(&receipt(4)), "DISCONNECT\nreceipt:5\n\n\0");
+    assert_eq!(reply(&receipt(4)), "UNSUBSCRIBE\nid:1\n\n\0DISCONNECT\nreceipt:5\n\n\0");
     assert_eq!(reply(&ORDER.replace('7', "9")), "", "a late order stays with the broker");
+}
+
+/// Orders never stop arriving. The worker leaves in the first gap that exceeds its two round trips.
+#[test]
+fn worker_repeats_no_order_while_orders_keep_arriving() {
+    let mut late_orders = 0;
+    for seed in 0..100 {
+        let mut rng = Rng::new(2 * seed);
+        let (mut client, mut worker) = new();
+        let mut queue = QuorumQueue::new();
+        // Each direction takes two steps of 1 ms.
+        let mut requests = VecDeque::from([String::new(), String::new()]);
+        let mut replies = requests.clone();
+        let mut now = Duration::ZERO;
+        while worker.end.is_none() {
+            now += Duration::from_millis(1);
+            assert!(now < Duration::from_secs(10), "seed {seed}: the worker does not finish");
+            let reply = replies.pop_front().unwrap();
+            requests.push_back(turn(&mut client, &mut worker, now, &reply).unwrap());
+            let request = requests.pop_front().unwrap();
+            replies.push_back(queue.turn(now, &request, rng.below(4) == 0));
+        }
+        assert!(client.is_disconnect_confirmed(), "seed {seed}: {:?}", worker.end);
+        assert!(queue.answers > 0, "seed {seed}");
+        assert_eq!(queue.removed, queue.answers, "seed {seed}: answered orders are requeued");
+        late_orders += queue.requeued;
+    }
+    assert!(late_orders > 0, "no order was in flight when a worker left");
+}
+
+/// A broker with the worst behaviour of RabbitMQ's quorum queues: confirmed ACKs take effect only at
+/// UNSUBSCRIBE, and later ones are never confirmed.
+struct QuorumQueue {
+    server: Server<Duration>,
+    subscription: Option<SubscriptionId>,
+    answers: usize,
+    acknowledged: usize,
+    removed: usize,
+    requeued: usize,
+}
+
+impl QuorumQueue {
+    fn new() -> Self {
+        let server = Server::new(ServerConfig::new(), Duration::ZERO);
+        Self { server, subscription: None, answers: 0, acknowledged: 0, removed: 0, requeued: 0 }
+    }
+
+    fn turn(&mut self, now: Duration, bytes: &str, has_order: bool) -> String {
+        self.server.receive(bytes.as_bytes());
+        while let Some(event) = self.server.poll_event(now) {
+            self.handle(event);
+        }
+        if let (Some(subscription), true) = (self.subscription, has_order) {
+            let order = Delivery::builder("/queue/orders").build();
+            self.server.deliver(subscription, &order, ()).unwrap();
+        }
+        let outbox = self.server.outbox();
+        String::from_utf8(outbox.copy_to_bytes(outbox.len()).into()).unwrap()
+    }
+
+    fn handle(&mut self, event: server::Event<()>) {
+        match event {
+            server::Event::Connect { responder, .. } => {
+                self.server.accept(responder, &ConnectResponse::new("s")).unwrap();
+            }
+            server::Event::Subscribe { frame, responder } => {
+                self.subscription = Some(frame.subscription());
+                self.server.confirm(responder);
+            }
+            server::Event::Send { responder, .. } => {
+                self.answers += 1;
+                self.server.confirm(responder);
+            }
+            server::Event::Ack { responder, .. } if self.subscription.is_some() => {
+                self.acknowledged += 1;
+                self.server.confirm(responder);
+            }
+            server::Event::Unsubscribe { responder, .. } => {
+                self.subscription = None;
+                self.removed = self.acknowledged;
+                self.server.confirm(responder);
+            }
+            server::Event::Disconnect { responder, .. } => self.server.confirm(responder),
+            server::Event::Closed { open, .. } => {
+                self.subscription = None;
+                self.requeued = open.len();
+            }
+            _ => {}
+        }
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt, TryStreamExt};
-use stomp_programs::library::{Ack, Command, Connection, Error, Options, Reply};
+use stomp_programs::library::{Ack, Command, Connection, Error, Message, Options, Reply};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
@@ -17,16 +17,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (mut sink, mut stream) = Connection::open(socket, options).await?.split();
 
     // The reader never waits for the writer, which may itself be waiting for the broker.
-    let (ack_sender, mut ack_ids) = mpsc::unbounded_channel();
+    let (reply_sender, mut replies) = mpsc::unbounded_channel();
     let reader = tokio::spawn(async move {
         while let Some(reply) = stream.try_next().await? {
-            match reply {
+            match &reply {
                 Reply::Receipt(id) => println!("receipt {id}"),
                 Reply::Message(message) => {
                     println!("message {}", String::from_utf8_lossy(&message.body));
-                    let _ = ack_sender.send(message.ack_id);
                 }
             }
+            let _ = reply_sender.send(reply);
         }
         Ok::<_, Error>(())
     });
@@ -46,9 +46,18 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         };
         sink.send(send.into()).await?;
         sink.send(Command::Commit { transaction: "greeting".into() }.into()).await?;
-        if let Some(Some(message)) = ack_ids.recv().await {
-            sink.send(Command::Ack { message, transaction: None }.into()).await?;
+
+        // The order of closing: the last ACK, its receipt, UNSUBSCRIBE, DISCONNECT.
+        while let Some(reply) = replies.recv().await {
+            if let Reply::Message(Message { ack_id: Some(message), .. }) = reply {
+                let ack = Command::Ack { message, transaction: None };
+                sink.send(ack.with_receipt("acknowledged")).await?;
+                break;
+            }
         }
+        let acknowledged = Reply::Receipt("acknowledged".into());
+        while replies.recv().await.is_some_and(|reply| reply != acknowledged) {}
+        sink.feed(Command::Unsubscribe { id: "inbox".into() }.into()).await?;
         sink.send(Command::Disconnect.with_receipt("goodbye")).await
     });
 

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use stomp_proto::bytes::Buf;
 use stomp_proto::client::{
     AckMode, AckRequest, AckToken, Event, ReceiptId, SendRequest, SubscribeRequest,
+    SubscriptionHandle,
 };
 use stomp_proto::{Client, ClientConfig, CloseReason, Io, RequestError};
 
 /// The application: it answers orders.
 #[derive(Default)]
 struct Worker {
+    subscription: Option<SubscriptionHandle>,
     /// The orders whose answers are not confirmed yet, by the receipt of the answer.
     answered: BTreeMap<ReceiptId, AckToken>,
     end: Option<CloseReason>,
@@ -26,7 +28,7 @@ impl Worker {
             // From here on the client accepts requests.
             Event::Connected(_) => {
                 let orders = SubscribeRequest::new("/queue/orders").ack_mode(AckMode::ClientIndividual);
-                client.subscribe(&orders)?;
+                self.subscription = Some(client.subscribe(&orders)?);
             }
             Event::Message(order) => {
                 let receipt = client.next_receipt();
@@ -40,6 +42,11 @@ impl Worker {
                     let receipt = client.next_receipt();
                     client.ack(AckRequest::new(&token).receipt(receipt))?;
                 } else if client.unconfirmed().next().is_none() {
+                    // Without UNSUBSCRIBE, a quorum queue can drop ACKs that it has confirmed.
+                    // Disconnect in the same turn, so that no further order is answered.
+                    if let Some(subscription) = self.subscription.take() {
+                        client.unsubscribe(subscription)?;
+                    }
                     client.disconnect(now)?;
                 }
             }

@@ -35,8 +35,14 @@ pub struct Options<'a> {
 /// A refused request leaves it usable. An error in the stream is the last item. A send that finds
 /// the broker silent or gone ends the connection, and fails with that error too.
 ///
-/// To shut down, **await your receipts first**, and then close the sink. RabbitMQ drops the
-/// receipts and refusals that are still pending when DISCONNECT arrives.
+/// To shut down, **keep this order**:
+///
+/// 1. Send your last messages and ACKs. RabbitMQ never confirms an ACK after UNSUBSCRIBE.
+/// 2. Await their receipts. RabbitMQ drops the receipts and refusals that are still pending when
+///    DISCONNECT arrives.
+/// 3. Unsubscribe, without a receipt. Otherwise a RabbitMQ quorum queue can deliver messages again
+///    whose ACKs were confirmed.
+/// 4. Close the sink.
 ///
 /// Closing succeeds if the broker confirms DISCONNECT and no receipt is missing, except for messages
 /// sent in an open or aborted transaction. A missing receipt also ends the stream with

@@ -11,6 +11,7 @@ mod gateway_limits;
 mod hello;
 mod library;
 mod listed;
+mod quorum;
 // It counts file descriptors and threads in /proc.
 #[cfg(target_os = "linux")]
 mod server;

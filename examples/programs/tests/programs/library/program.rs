@@ -23,7 +23,8 @@ fn program_prints_the_output_in_the_guide_in_every_version() {
     }
 }
 
-/// Returns committed messages to the subscriber, and checks that it acknowledges them.
+/// Returns committed messages to the subscriber, and checks that it acknowledges them and
+/// unsubscribes.
 fn serve(listener: &TcpListener, version: Version) {
     let socket = listener.accept().unwrap().0;
     let server = Server::new(ServerConfig::new().versions(version), Instant::now());
@@ -44,7 +45,14 @@ fn serve(listener: &TcpListener, version: Version) {
                 server.deliver(subscription.unwrap(), &Delivery::relay(frame).build(), ()).unwrap();
                 server.confirm(responder);
             }
-            Event::Ack { responder, .. } | Event::Disconnect { responder, .. } => {
+            Event::Ack { responder, .. } => server.confirm(responder),
+            Event::Unsubscribe { frame, responder } => {
+                assert_eq!(subscription.take(), Some(frame.subscription()));
+                assert_eq!(server.unacknowledged(), 0);
+                server.confirm(responder);
+            }
+            Event::Disconnect { responder, .. } => {
+                assert_eq!(subscription, None);
                 server.confirm(responder);
             }
             Event::Closed { reason, open } => {
