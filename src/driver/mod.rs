@@ -31,6 +31,10 @@
 //! ending the session would discard its last requests. The
 //! [chat server](crate::guide::websocket#a-chat-server-on-axum) does this.
 //!
+//! **A future that you pass as work must be cancel safe**, because it is dropped at each event. Run
+//! any other in a task of its own, and pass a channel's `recv`, as the [store](crate::guide::store)
+//! does.
+//!
 //! **To wait for capacity**, pass work that is ready at once. It is returned when a frame can be
 //! queued. Capacity covers only the outbox: check other [limits](crate::Limits) yourself, such as
 //! `max_pending_receipts` and `max_unacknowledged`.

@@ -8,6 +8,7 @@
 //! | a client that sends, subscribes, acknowledges and reconnects | [`client`] |
 //! | a library of your own, with a `Stream`, a `Sink` and its callers' ids | [`library`] |
 //! | a broker | [`broker`] |
+//! | a broker whose store answers asynchronously | [`store`] |
 //! | a gateway between clients and a broker | [`gateway`] |
 //! | small devices without `std` | [`embedded`] |
 //! | an async client without `std`, for embassy | [`embassy`] |
@@ -40,6 +41,10 @@ pub mod websocket {}
 #[cfg(not(doctest))]
 #[doc = include_str!("threads.md")]
 pub mod threads {}
+
+#[cfg(not(doctest))]
+#[doc = include_str!("store.md")]
+pub mod store {}
 
 #[cfg(not(doctest))]
 #[doc = include_str!("gateway.md")]

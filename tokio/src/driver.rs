@@ -134,8 +134,10 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     ///
     /// # Cancel safety
     ///
-    /// `work` is dropped if an event comes first, so it has to be cancel safe. Then this method is
-    /// cancel safe too.
+    /// **`work` must be cancel safe**, because it is dropped whenever an event comes first. A future
+    /// that takes a message from a database is not: run it in a task of its own, and pass a channel's
+    /// `recv`, as the guide's [store](https://docs.rs/stomp-proto/latest/stomp_proto/guide/store/)
+    /// does. If `work` is cancel safe, so is this method.
     pub async fn next_event_or<W>(
         &mut self,
         work: impl Future<Output = W>,
@@ -160,7 +162,8 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe if `work` is.
+    /// **`work` must be cancel safe**, because it is dropped whenever another activity comes first.
+    /// Then this method is cancel safe too. See [`next_event_or`](Self::next_event_or).
     pub async fn next_activity<W>(
         &mut self,
         is_paused: bool,

@@ -1,8 +1,10 @@
-//! Holds the guide's example [`library`], and runs the Rust examples in the manual as doc tests.
+//! Holds the guide's example [`library`] and [`store`], and runs the Rust examples in the manual as
+//! doc tests.
 //!
 //! stomp-proto cannot include these pages itself, because most are not in its published package.
 
 pub mod library;
+pub mod store;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../../README.md")]

@@ -5,11 +5,12 @@ use std::fs;
 use std::path::Path;
 
 /// The pages that print the programs of this package, each with its programs in order.
-const PAGES: [(&str, &[&str]); 7] = [
+const PAGES: [(&str, &[&str]); 8] = [
     ("README.md", &["hello"]),
     ("src/guide/loops.md", &["client", "tls", "server", "smol", "by_hand", "codec"]),
     ("src/guide/websocket.md", &["chat", "websocket"]),
     ("src/guide/threads.md", &["threads", "tasks"]),
+    ("src/guide/store.md", &["store"]),
     ("src/guide/gateway.md", &["gateway"]),
     ("src/guide/embassy.md", &["embassy"]),
     ("src/guide/library.md", &["library"]),
@@ -43,6 +44,7 @@ fn printed_programs_are_the_binaries() {
             let suite = match *name {
                 "smol" | "by_hand" | "embassy" => "client",
                 "library" => "library/program",
+                "store" => "store/mod",
                 name => name,
             };
             let test = read(&format!("examples/programs/tests/programs/{suite}.rs"));

@@ -15,6 +15,7 @@ mod quorum;
 // It counts file descriptors and threads in /proc.
 #[cfg(target_os = "linux")]
 mod server;
+mod store;
 mod tasks;
 mod threads;
 mod tls;

@@ -3,7 +3,7 @@
 //! The rule: every confirmed SEND arrives, and a confirmed DISCONNECT follows all requested receipts.
 //! Deliveries to a subscriber who is leaving may be dropped.
 
-mod peers;
+pub(crate) mod peers;
 mod programs;
 
 use std::time::Duration;
@@ -19,6 +19,7 @@ enum Program {
     Gateway,
     Library,
     Server,
+    Store,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -54,7 +55,7 @@ enum Broker {
 
 use Broker::{ConfirmsDisconnectFirst, ConfirmsInOrder, GoesSilent, SendsNoReceipts};
 use Ending::{DisconnectAndClose, DisconnectAndWait, HalfClose, Silence};
-use Program::{Chat, Gateway, Library, Server};
+use Program::{Chat, Gateway, Library, Server, Store};
 use Sender::{FarBehind, NeverReads, ReadsAfterBatch, ReadsAsItGoes, Subscribed};
 
 #[derive(Clone, Copy, Debug)]
@@ -77,13 +78,13 @@ struct Outcome {
 
 fn table() -> Vec<Row> {
     let mut rows = Vec::new();
-    for program in [Chat, Gateway, Library, Server] {
+    for program in [Chat, Gateway, Library, Server, Store] {
         let mut add = |sender, ending, broker| rows.push(Row { program, sender, ending, broker });
         add(ReadsAfterBatch, DisconnectAndWait, ConfirmsInOrder);
         add(NeverReads, DisconnectAndWait, ConfirmsInOrder);
         let brokers: &[_] = match program {
             // These are the broker themselves.
-            Chat | Server => &[ConfirmsInOrder],
+            Chat | Server | Store => &[ConfirmsInOrder],
             Gateway | Library => {
                 &[ConfirmsInOrder, ConfirmsDisconnectFirst, SendsNoReceipts, GoesSilent]
             }
@@ -97,7 +98,7 @@ fn table() -> Vec<Row> {
         match program {
             Chat => add(FarBehind, DisconnectAndClose, ConfirmsInOrder),
             Library => add(NeverReads, Silence, GoesSilent),
-            Gateway | Server => {}
+            Gateway | Server | Store => {}
         }
     }
     rows
@@ -148,6 +149,7 @@ impl Row {
                 Gateway => programs::gateway(self).await,
                 Library => programs::library(self).await,
                 Server => programs::server(self).await,
+                Store => programs::store(self).await,
             }
         };
         let outcome = runtime.unwrap().block_on(async { timeout(limit, session).await });

@@ -18,7 +18,7 @@ use crate::gateway::{Behaviour, header, peer};
 pub(super) const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/q\nreceipt:subscribed\n\n\0";
 
 /// The sending direction of a connection. It ignores errors, because a row is judged by its outcome.
-pub(super) trait Output {
+pub(crate) trait Output {
     async fn write_frame(&mut self, frame: &str);
     async fn half_close(&mut self);
 }
@@ -44,13 +44,13 @@ impl Output for SplitSink<WebSocketStream<DuplexStream>, Message> {
 }
 
 /// A client's connection to a program.
-pub(super) struct Connection<O> {
-    pub(super) frames: BoxStream<'static, String>,
-    pub(super) output: O,
+pub(crate) struct Connection<O> {
+    pub(crate) frames: BoxStream<'static, String>,
+    pub(crate) output: O,
 }
 
 impl<T: AsyncRead + AsyncWrite + Send + 'static> Connection<WriteHalf<T>> {
-    pub(super) fn bytes(socket: T) -> Self {
+    pub(crate) fn bytes(socket: T) -> Self {
         let (input, output) = split(socket);
         let frames = stream::unfold(BufReader::new(input), async |mut input| {
             let mut frame = Vec::new();
@@ -76,13 +76,13 @@ impl Connection<SplitSink<WebSocketStream<DuplexStream>, Message>> {
 
 impl<O: Output> Connection<O> {
     /// Writes a frame and returns the reply.
-    pub(super) async fn exchange(&mut self, frame: &str) -> String {
+    pub(crate) async fn exchange(&mut self, frame: &str) -> String {
         self.output.write_frame(frame).await;
         self.frames.next().await.unwrap()
     }
 
     /// Promises a heart-beat every `interval` milliseconds, and never sends one.
-    pub(super) async fn log_in(&mut self, interval: u32) {
+    pub(crate) async fn log_in(&mut self, interval: u32) {
         let head = "CONNECT\naccept-version:1.2\nhost:h\nlogin:ann\npasscode:hush";
         let reply = self.exchange(&format!("{head}\nheart-beat:{interval},0\n\n\0")).await;
         assert!(reply.starts_with("CONNECTED\n"), "{reply}");
@@ -167,12 +167,12 @@ impl Outcome {
     }
 }
 
-pub(super) fn body(number: usize) -> String {
+pub(crate) fn body(number: usize) -> String {
     format!("<{number}>{}", "x".repeat(1000))
 }
 
 /// Returns the number of the [`body`] that `text` contains.
-pub(super) fn number_in(text: &str) -> Option<usize> {
+pub(crate) fn number_in(text: &str) -> Option<usize> {
     let (_, rest) = text.split_once('<')?;
     rest.split_once('>')?.0.parse().ok()
 }
