@@ -56,8 +56,10 @@ impl Config {
     /// parameters of the same name in the URL, whose other parameters are sent unchanged. Every WebSocket
     /// address gets them, including those of [`or`](Self::or).
     ///
-    /// The client does not log the values, and its errors omit an HTTP refusal's text or a Close message's
-    /// reason that repeats one. A STOMP ERROR frame is reported as the server sent it.
+    /// The client does not log the values. Where an HTTP refusal's text or a Close message's reason repeats
+    /// one, errors show `<redacted>` in place of that word, or of the whole text if that is not enough. A value
+    /// of up to three bytes, such as `en`, is hidden only where no letter or digit touches it. A STOMP ERROR
+    /// frame is reported as the server sent it.
     ///
     /// ```
     /// use stomp_tokio::Config;

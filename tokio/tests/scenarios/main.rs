@@ -15,6 +15,7 @@ mod outages;
 mod peer;
 mod profiles;
 mod recovery;
+mod redaction;
 mod relay;
 mod requests;
 mod resending;

@@ -36,12 +36,12 @@ async fn http_headers_are_computed_for_each_attempt() {
 }
 
 /// Answers the upgrade request with these pieces, and keeps the connection open.
-async fn answer_upgrade(peer: &mut Peer, pieces: &[&str]) -> DuplexStream {
+async fn answer_upgrade(peer: &mut Peer, pieces: &[impl AsRef<[u8]>]) -> DuplexStream {
     let mut stream = peer.stream().await;
     assert_ne!(stream.read(&mut [0; 4096]).await.unwrap(), 0);
     for piece in pieces {
         // The client closes the connection as soon as it has read enough.
-        let _ = stream.write_all(piece.as_bytes()).await;
+        let _ = stream.write_all(piece.as_ref()).await;
         sleep(secs(1) / 100).await;
     }
     stream
@@ -76,8 +76,8 @@ async fn a_refused_upgrade_shows_the_first_line_of_plain_text_unless_it_has_a_to
         (&format!("{text}\r\nTransfer-Encoding: chunked"), ["2\r\n", "no\r\n0\r\n"], Some("no")),
         (text, ["", ""], None),
         ("Content-Type: text/html", ["<html>\n", ""], None),
-        (text, ["cannot GET /ws?t=1\n", ""], None),
-        (text, ["eyJhbGciOiJI has expired\n", ""], None),
+        (text, ["cannot GET /ws?t=1\n", ""], Some("cannot GET <redacted>")),
+        (text, ["eyJhbGciOiJI has expired\n", ""], Some("<redacted> has expired")),
     ] {
         let config = Config::new("ws://broker.test/ws?t=1".parse().unwrap());
         let config = config.websocket_header("Authorization", "Bearer eyJhbGciOiJIUzI1");
@@ -89,6 +89,48 @@ async fn a_refused_upgrade_shows_the_first_line_of_plain_text_unless_it_has_a_to
         let error = result.unwrap_err().to_string();
         let suffix = shown.map(|line| format!(": {line:?}")).unwrap_or_default();
         assert!(error.ends_with(&format!("HTTP 403 Forbidden{suffix}")), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn body_without_a_type_is_shown_only_for_status_400_and_if_it_looks_like_text() {
+    let spring = r#"Can "Upgrade" only to "WebSocket"."#;
+    let long = "€".repeat(1000);
+    for (status, headers, body, shown) in [
+        (400, "", spring.as_bytes(), Some(spring)),
+        (400, "Transfer-Encoding: chunked\r\n", b"2\r\nno\r\n0\r\n", Some("no")),
+        (400, "", b"a < b\r\n\xff", Some("a < b")),
+        (400, "", long.as_bytes(), long.get(..600)),
+        (400, "", b"bad token hush/1", Some("bad token <redacted>")),
+        (400, "", b"", None),
+        (400, "", b" <html>", None),
+        (400, "", b"\x1b[0m", None),
+        (400, "", b"caf\xe9", None),
+        (400, "Content-Type: application/json\r\n", b"{}", None),
+        (400, "Content-Type: é\r\n", b"no", None),
+        (200, "", b"no", None),
+        (401, "", b"no", None),
+    ] {
+        let (config, mut peer) = Peer::attach(with_query("ws://a", &[("t", "hush/1")]));
+        let head = format!("HTTP/1.1 {status} No\r\n{headers}\r\n");
+        let pieces = [head.as_bytes(), body];
+        let (result, _) =
+            tokio::join!(within_a_second(config.connect()), answer_upgrade(&mut peer, &pieces));
+        let error = result.unwrap_err().to_string();
+        match shown {
+            Some(line) => assert!(error.contains(&format!("Request: {line:?}; ")), "{error}"),
+            None => assert!(error.contains("HTTP") && !error.contains('"'), "{error}"),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hint_names_the_usual_causes_of_status_200_and_400() {
+    for (status, has_hint) in [(200, true), (400, true), (404, false)] {
+        let error = error_after(plain(), &format!("HTTP/1.1 {status} No\r\n\r\n")).await;
+        for cause in ["wss://", "proxy drops the Upgrade header", "SockJS"] {
+            assert_eq!(error.contains(cause), has_hint, "{error}");
+        }
     }
 }
 
@@ -143,7 +185,7 @@ async fn tokens_of_the_request_are_in_no_log_and_not_in_debug() {
     assert!(!log.contains("hush"), "{log}");
 }
 
-fn with_query(url: &str, parameters: &[(&str, &str)]) -> Config {
+pub(crate) fn with_query(url: &str, parameters: &[(&str, &str)]) -> Config {
     let parameters: Vec<_> =
         parameters.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
     Config::new(url.parse().unwrap()).websocket_query_from(move || ready(Ok(parameters.clone())))
@@ -206,42 +248,45 @@ async fn query_function_that_fails_or_hangs_fails_the_attempt_before_it_connects
 }
 
 /// Returns the error that `connect` returns after this HTTP response.
-async fn error_after(config: Config, response: &str) -> String {
+pub(crate) async fn error_after(config: Config, response: &str) -> String {
     let (config, mut peer) = Peer::attach(config);
     let pieces = [response];
     let (result, _) = tokio::join!(config.connect(), answer_upgrade(&mut peer, &pieces));
     result.unwrap_err().to_string()
 }
 
-fn unauthorized(body: &str) -> String {
+pub(crate) fn unauthorized(body: &str) -> String {
     format!("HTTP/1.1 401 No\r\nContent-Type: text/plain\r\n\r\n{body}\n")
 }
 
 #[tokio::test(start_paused = true)]
 async fn refusal_is_shown_unless_it_repeats_a_parameter_in_any_encoding() {
-    for (value, body, is_shown) in [
-        ("k+/ =é", "no such tenant", true),
-        ("", "no such tenant", true),
-        (" \n", "no such tenant", true),
-        ("k+/ =é", "bad k+/ =é", false),
-        ("k+/ =é", "bad k%2B%2F%20%3D%C3%A9", false),
-        ("k+/ =é", "bad k%2b/+%3d%c3%a9", false),
-        ("k+/ =é", "bad k%252B%252F%2520%253D%25C3%25A9", false),
-        ("k+/ =é", "bad k / =é", false),
-        ("k%41", "bad k%41", false),
-        ("k1", "bad k1", false),
-        ("k1", "bad k2", true),
-        ("k1\nk2", "bad k1\nk2", false),
-        ("ab/cd/0123456789", r#"{"bad":"ab\/cd\/0123456789"}"#, false),
-        ("ab/cd/0123456789", "bad ab/cd/01...", false),
+    for (value, body, shown) in [
+        ("k+/ =é", "no such tenant", "no such tenant"),
+        ("", "no such tenant", "no such tenant"),
+        (" \n", "no such tenant", "no such tenant"),
+        ("k+/ =é", "bad k+/ =é", "<redacted>"),
+        ("k+/ =é", "bad k%2B%2F%20%3D%C3%A9", "bad <redacted>"),
+        ("k+/ =é", "bad k%2b/+%3d%c3%a9", "bad <redacted>"),
+        ("k+/ =é", "bad k%252B%252F%2520%253D%25C3%25A9", "bad <redacted>"),
+        ("k+/ =é", "bad k / =é", "<redacted>"),
+        ("k%41", "bad k%41", "bad <redacted>"),
+        ("k1", "bad k1", "bad <redacted>"),
+        ("k1", "bad k2", "bad k2"),
+        ("k1\nk2", "bad k1\nk2", "bad <redacted>"),
+        ("ab/cd/0123456789", r#"{"bad":"ab\/cd\/0123456789"}"#, "<redacted>"),
+        ("ab/cd/0123456789", "bad ab/cd/01...", "bad <redacted>"),
     ] {
         let config = with_query("ws://a/ws?t=old", &[("t", value)]);
         let error = error_after(config, &unauthorized(body)).await;
-        let suffix = if is_shown { format!(": {body:?}") } else { String::new() };
-        assert!(error.ends_with(&format!("HTTP 401 Unauthorized{suffix}")), "{value:?}: {error}");
+        assert!(
+            error.ends_with(&format!("HTTP 401 Unauthorized: {shown:?}")),
+            "{value:?}: {error}"
+        );
     }
     let fixed = Config::new("ws://a/ws?t=ab%2Fcd%2F0123".parse().unwrap());
-    assert!(error_after(fixed, &unauthorized("bad ab/cd/0123")).await.ends_with("Unauthorized"));
+    let error = error_after(fixed, &unauthorized("bad ab/cd/0123")).await;
+    assert!(error.ends_with(r#"Unauthorized: "bad <redacted>""#), "{error}");
     let link = Config::new("ws://a/ws?back=https%3A%2F%2Fapp.test".parse().unwrap());
     assert!(error_after(link, &unauthorized("see https://id.test")).await.contains("id.test"));
 }
@@ -255,7 +300,8 @@ async fn each_refusal_is_checked_against_the_token_of_its_own_attempt() {
     let client = config.connect_in_background();
     for attempt in 0..3 {
         answer_upgrade(&mut peer, &[&unauthorized(&format!("hush/{attempt} has expired"))]).await;
-        assert!(client.state().last_error.unwrap().to_string().ends_with("401 Unauthorized"));
+        let error = client.state().last_error.unwrap().to_string();
+        assert!(error.ends_with(r#"401 Unauthorized: "<redacted> has expired""#), "{error}");
     }
 }
 
@@ -275,21 +321,22 @@ async fn redirect_is_shown_unless_its_path_repeats_a_parameter() {
 
 #[tokio::test(start_paused = true)]
 async fn close_reason_is_shown_unless_it_repeats_a_token() {
-    for (reason, is_shown) in [
-        ("expired", true),
-        ("hush/1 expired", false),
-        ("eyJhbGciOi", false),
-        ("bad ab/cd/01...", false),
-        ("bad ab%2Fcd%2F0123", false),
-        ("bad dXNlcjpw", false),
-        ("bad live_key_4711", false),
+    for (reason, redacted) in [
+        ("expired", None),
+        ("hush/1 expired", Some("<redacted> expired")),
+        ("eyJhbGciOi", Some("<redacted>")),
+        ("bad ab/cd/01...", Some("bad <redacted>")),
+        ("bad ab%2Fcd%2F0123", Some("bad <redacted>")),
+        ("bad dXNlcjpw", Some("bad <redacted>")),
+        ("bad live_key_4711", Some("bad <redacted>")),
         // The request has these words too, but they are not tokens.
-        ("access_token expired", true),
-        ("JSESSIONID expired", true),
-        ("live_key_ is a prefix", true),
-        ("production is down", true),
-        ("origin https://app.test is not allowed", true),
-        ("v12.stomp is required", true),
+        ("access_token expired", None),
+        ("JSESSIONID expired", None),
+        ("live_key_ is a prefix", None),
+        ("production is down", None),
+        ("origin https://app.test is not allowed", None),
+        ("v12.stomp is required", None),
+        ("JSESSIONID and Basic dXNlcjpw fail", Some("JSESSIONID and Basic <redacted> fail")),
     ] {
         let url = "ws://a?access_token=ab%2Fcd%2F0123&tenant=production";
         let config = with_query(url, &[("t", "hush/1")])
@@ -298,18 +345,23 @@ async fn close_reason_is_shown_unless_it_repeats_a_token() {
             .websocket_header("X-Key", "live_key_4711")
             .websocket_header("Origin", "https://app.test")
             .websocket_header(PROTOCOL, "v12.stomp");
-        let (config, mut peer) = Peer::attach(config);
-        let (result, ()) = tokio::join!(config.connect(), async {
-            let mut socket = accept_async(peer.stream().await).await.unwrap();
-            socket.next().await.unwrap().unwrap();
-            let close = CloseFrame { code: 1008.into(), reason: reason.into() };
-            socket.close(Some(close)).await.unwrap();
-        });
-        let error = result.unwrap_err();
-        let shown = if is_shown { reason } else { "<redacted>" };
+        let error = error_after_close(config, reason).await;
+        let shown = redacted.unwrap_or(reason);
         assert!(error.to_string().ends_with(&format!("closed with 1008 {shown:?}")), "{error}");
-        assert_eq!(format!("{error:?}").contains(reason), is_shown);
+        assert_eq!(format!("{error:?}").contains(reason), redacted.is_none());
     }
+}
+
+/// Returns the error that `connect` returns if the server answers CONNECT with a Close message.
+pub(crate) async fn error_after_close(config: Config, reason: &str) -> ConnectError {
+    let (config, mut peer) = Peer::attach(config);
+    let (result, ()) = tokio::join!(config.connect(), async {
+        let mut socket = accept_async(peer.stream().await).await.unwrap();
+        socket.next().await.unwrap().unwrap();
+        let close = CloseFrame { code: 1008.into(), reason: reason.into() };
+        socket.close(Some(close)).await.unwrap();
+    });
+    result.unwrap_err()
 }
 
 /// Returns the versions that CONNECT offers after the server has selected `subprotocol`, or the error.

@@ -1,6 +1,9 @@
 //! Recognizes the tokens of a WebSocket request in a server's text, to keep them out of errors.
 
-use percent_encoding::percent_decode_str;
+use core::iter::successors;
+use std::collections::BTreeSet;
+
+use percent_encoding::{percent_decode, percent_decode_str};
 use stomp_proto::Version;
 
 use super::query;
@@ -11,7 +14,17 @@ pub(super) const REDACTED: &str = "<redacted>";
 /// A part of the request that has at least this many bytes can be a token.
 const MIN_TOKEN_LEN: usize = 8;
 
+/// A value of at most this many bytes, such as `en`, is also a part of many ordinary words.
+const MAX_SHORT_LEN: usize = 3;
+
+/// In a text that repeats a token, this many bytes of any value count as a fragment of it.
+const FRAGMENT_LEN: usize = 4;
+
+/// How many layers of percent-encoding are removed. Each URL that is nested in another adds one.
+const MAX_DECODINGS: usize = 4;
+
 /// What may be secret in one connection attempt.
+#[derive(Default)]
 pub(super) struct Secrets {
     /// The URL's query, and the start of each long word in it or in a header.
     words: Vec<String>,
@@ -19,6 +32,10 @@ pub(super) struct Secrets {
     tokens: Vec<String>,
     /// The values that count as tokens however short they are, [normalized](normalize).
     values: Vec<Vec<u8>>,
+    /// Like `values`, for those that count only where no letter or digit touches them.
+    short_values: Vec<Vec<u8>>,
+    /// Every value in the query or in a header, in its [compact] form.
+    all_values: Vec<Vec<u8>>,
 }
 
 impl Secrets {
@@ -27,12 +44,13 @@ impl Secrets {
         headers: &[(String, String)],
         parameters: &[(String, String)],
     ) -> Self {
-        let mut secrets = Self { words: Vec::new(), tokens: Vec::new(), values: Vec::new() };
+        let mut secrets = Self::default();
         if let Some((_, query)) = url.split_once('?').filter(|(_, query)| !query.is_empty()) {
             secrets.words.push(query.to_owned());
             secrets.add_words(query);
             secrets.add_tokens(query);
             secrets.add_tokens(&percent_decode_str(query).decode_utf8_lossy());
+            secrets.all_values.extend(query.split('&').map(without_name).map(compact));
         }
         for (name, value) in headers {
             secrets.add_words(value);
@@ -41,6 +59,7 @@ impl Secrets {
             } else {
                 secrets.add_tokens(value);
             }
+            secrets.all_values.extend(values_of_header(name, value).into_iter().map(compact));
         }
         for (_, value) in parameters {
             secrets.add_value(value);
@@ -56,12 +75,8 @@ impl Secrets {
     }
 
     fn add_tokens(&mut self, text: &str) {
-        for item in text.split([' ', ',', ';', '&']) {
-            // A trailing `=` is the padding of Base64, and does not follow a name.
-            let item = item.trim_end_matches('=');
-            let value = item.split_once('=').map_or(item, |(_, value)| value);
-            self.tokens.extend(token_start(value).map(str::to_owned));
-        }
+        let values = text.split([' ', ',', ';', '&']).map(without_name);
+        self.tokens.extend(values.filter_map(token_start).map(str::to_owned));
     }
 
     /// Browsers cannot set headers, so some servers take a token as a subprotocol.
@@ -74,11 +89,59 @@ impl Secrets {
     }
 
     fn add_value(&mut self, value: &str) {
+        let is_short = value.len() <= MAX_SHORT_LEN;
+        let values = if is_short { &mut self.short_values } else { &mut self.values };
         // An error shows one trimmed line of the server's text.
         for line in value.lines().map(str::trim).filter(|line| !line.is_empty()) {
-            self.values.push(normalize(line.bytes()));
-            self.values.push(normalize(query::encode(line).bytes()));
+            values.push(normalize(line.bytes()));
+            values.push(normalize(query::encode(line).bytes()));
         }
+    }
+
+    /// Replaces each word of `text` that `repeats` a secret, or the whole text if that is not enough.
+    pub(super) fn redact(&self, text: &str, repeats: fn(&Self, &str) -> bool) -> String {
+        if !repeats(self, text) {
+            return text.to_owned();
+        }
+        // Each word comes with the whitespace character that ends it.
+        let words: Vec<_> = text.split_inclusive(char::is_whitespace).collect();
+        let is_secret = |word: &&str| repeats(self, word.trim_end());
+        // A value can contain whitespace, so it can be spread over the words that are left.
+        if words.split(is_secret).any(|rest| repeats(self, &rest.concat())) {
+            return REDACTED.to_owned();
+        }
+        let with_fragment = self.find_fragments(&words);
+        let mut shown = String::new();
+        for (index, word) in words.iter().enumerate() {
+            if is_secret(word) || with_fragment.contains(&index) {
+                shown.push_str(REDACTED);
+                shown.extend(word.matches(char::is_whitespace));
+            } else {
+                shown.push_str(word);
+            }
+        }
+        shown
+    }
+
+    /// Returns the indices of the words that overlap a fragment of a value.
+    ///
+    /// A token is often recognized only by its start. Its rest can be in other words, if the server has
+    /// wrapped it, left out its middle, or decoded `+` as a space. And a server that repeats one value
+    /// may also repeat others, which can be secret without looking like a token.
+    fn find_fragments(&self, words: &[&str]) -> BTreeSet<usize> {
+        let mut text = Vec::new();
+        let mut word_of_byte = Vec::new();
+        for (index, word) in words.iter().enumerate() {
+            text.extend(compact(word));
+            word_of_byte.resize(text.len(), index);
+        }
+        let mut found = BTreeSet::new();
+        for (part, indices) in text.windows(FRAGMENT_LEN).zip(word_of_byte.windows(FRAGMENT_LEN)) {
+            if self.all_values.iter().any(|value| contains(value, part)) {
+                found.extend(indices);
+            }
+        }
+        found
     }
 
     /// Returns whether `text` repeats the URL's query, a long word of the request, or a token.
@@ -91,17 +154,60 @@ impl Secrets {
         self.tokens.iter().any(|token| text.contains(token)) || self.repeats_value(text)
     }
 
-    /// Returns whether `text` repeats a short value or a part of a long one, encoded or decoded.
-    pub(super) fn repeats_value(&self, text: &str) -> bool {
-        // The server may have encoded other characters than we did.
-        let texts = [normalize(text.bytes()), normalize(percent_decode_str(text))];
-        let is_repeated = |part: &[u8]| {
-            texts.iter().any(|text| text.windows(part.len()).any(|seen| seen == part))
+    /// Returns whether the target of a redirect repeats a token. For its host, only the values count,
+    /// because it often resembles `Origin`.
+    pub(super) fn is_in_target(&self, target: &str) -> bool {
+        let has_token = |part: &str| {
+            self.repeats_token(part)
+                || self.repeats_token(&percent_decode_str(part).decode_utf8_lossy())
         };
-        self.values
-            .iter()
-            .any(|value| value.windows(value.len().min(MIN_TOKEN_LEN)).any(is_repeated))
+        self.repeats_value(target) || around_host(target).into_iter().any(has_token)
     }
+
+    /// Returns whether `text` repeats a value or a part of a long one, encoded or decoded.
+    fn repeats_value(&self, text: &str) -> bool {
+        // The server may have encoded other characters than we did.
+        decodings(text).iter().any(|text| {
+            let has_part_of = |value: &Vec<u8>| {
+                value.windows(value.len().min(MIN_TOKEN_LEN)).any(|part| contains(text, part))
+            };
+            self.values.iter().any(has_part_of)
+                || self.short_values.iter().any(|value| stands_alone(text, value))
+        })
+    }
+}
+
+/// Returns the value of `name=value`, or all of an item that has no name.
+fn without_name(item: &str) -> &str {
+    // A trailing `=` is the padding of Base64, and does not follow a name.
+    let item = item.trim_end_matches('=');
+    item.split_once('=').map_or(item, |(_, value)| value)
+}
+
+/// Leaves out what is known not to be secret: the names of cookies, and a scheme such as `Bearer`.
+fn values_of_header<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
+    if name.eq_ignore_ascii_case("cookie") {
+        value.split(';').map(without_name).collect()
+    } else if name.eq_ignore_ascii_case("authorization") {
+        vec![value.split_once(' ').map_or(value, |(_, credentials)| credentials)]
+    } else {
+        vec![value]
+    }
+}
+
+/// Returns the user information and the path of a URL that has no query, and may be relative.
+fn around_host(url: &str) -> [&str; 2] {
+    match url.split_once("//") {
+        Some((scheme, rest)) if scheme.is_empty() || is_web_scheme(scheme) => {
+            let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+            [authority.rsplit_once('@').map_or("", |(user, _)| user), path]
+        }
+        _ => ["", url],
+    }
+}
+
+fn is_web_scheme(text: &str) -> bool {
+    ["http:", "https:", "ws:", "wss:"].iter().any(|scheme| text.eq_ignore_ascii_case(scheme))
 }
 
 /// Returns the shortest start of `value` that is long enough for a token and is not an ordinary
@@ -115,4 +221,42 @@ fn token_start(value: &str) -> Option<&str> {
 /// Removes the differences between encoders: the case of hexadecimal digits, and `+` for a space.
 fn normalize(bytes: impl Iterator<Item = u8>) -> Vec<u8> {
     bytes.map(|byte| if byte == b'+' { b' ' } else { byte.to_ascii_lowercase() }).collect()
+}
+
+/// Returns `text` as it is, and after removing each layer of percent-encoding, all [normalized](normalize).
+fn decodings(text: &str) -> Vec<Vec<u8>> {
+    let decode = |layer: &Vec<u8>| {
+        let decoded: Vec<_> = percent_decode(layer).collect();
+        (decoded != *layer).then_some(decoded)
+    };
+    let layers = successors(Some(text.as_bytes().to_vec()), decode).take(1 + MAX_DECODINGS);
+    layers.map(|layer| normalize(layer.into_iter())).collect()
+}
+
+/// Returns the last of the [decodings] of `text`, without whitespace and JSON's backslashes.
+fn compact(text: &str) -> Vec<u8> {
+    let mut bytes = decodings(text).pop().unwrap_or_default();
+    bytes.retain(|byte| !byte.is_ascii_whitespace() && *byte != b'\\');
+    bytes
+}
+
+fn contains(text: &[u8], part: &[u8]) -> bool {
+    text.windows(part.len()).any(|seen| seen == part)
+}
+
+/// Returns whether a normalized text has `value` at a place where no letter or digit touches it.
+fn stands_alone(text: &[u8], value: &[u8]) -> bool {
+    text.windows(value.len()).enumerate().any(|(start, seen)| {
+        seen == value
+            && !text.get(..start).is_some_and(ends_with_letter_or_digit)
+            && !text.get(start + value.len()).is_some_and(u8::is_ascii_alphanumeric)
+    })
+}
+
+/// The end of an escape sequence such as `\n` does not count, because it stands for another character.
+fn ends_with_letter_or_digit(text: &[u8]) -> bool {
+    match text {
+        [] | [.., b'\\', _] | [.., b'\\', b'x', _, _] | [.., b'\\', b'u', _, _, _, _] => false,
+        [.., last] => last.is_ascii_alphanumeric(),
+    }
 }

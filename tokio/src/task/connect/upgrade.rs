@@ -144,13 +144,17 @@ fn check(
 }
 
 /// Returns the first line of a plain-text body, whose start is in `body`.
+///
+/// Spring explains a 400 without a `Content-Type`, so such a line counts if it looks like plain text.
 async fn first_line_of_body(
     socket: &mut Box<dyn AsyncSocket>,
     response: &Response,
     mut body: Vec<u8>,
 ) -> Option<String> {
     let value = |name| Some(response.headers().get(name)?.to_str().ok()?.to_ascii_lowercase());
-    if !value(header::CONTENT_TYPE)?.starts_with("text/plain") {
+    let is_untyped =
+        response.status() == 400 && !response.headers().contains_key(header::CONTENT_TYPE);
+    if !is_untyped && !value(header::CONTENT_TYPE)?.starts_with("text/plain") {
         return None;
     }
     let len = value(header::CONTENT_LENGTH).and_then(|len| len.parse().ok());
@@ -168,8 +172,22 @@ async fn first_line_of_body(
     let _ = timeout(BODY_TIMEOUT, read).await;
     body.truncate(len);
     let text = String::from_utf8_lossy(&body);
+    let mut text = &*text;
+    if body.len() == MAX_BODY_LEN {
+        // The limit may have cut a character.
+        text = text.strip_suffix(char::REPLACEMENT_CHARACTER).unwrap_or(text);
+    }
     let line = text.lines().nth(skipped)?.trim();
-    (!line.is_empty()).then(|| line.to_owned())
+    if line.is_empty() || (is_untyped && !looks_like_plain_text(line)) {
+        return None;
+    }
+    Some(line.to_owned())
+}
+
+fn looks_like_plain_text(line: &str) -> bool {
+    !line.starts_with('<')
+        && !line.contains(char::is_control)
+        && !line.contains(char::REPLACEMENT_CHARACTER)
 }
 
 fn refusal(response: &Response, explanation: Option<String>, secrets: &Secrets) -> io::Error {
@@ -184,19 +202,20 @@ fn refusal(response: &Response, explanation: Option<String>, secrets: &Secrets) 
         if status.is_redirection() { response.headers().get(header::LOCATION) } else { None };
     let hint = match location.map(|url| String::from_utf8_lossy(url.as_bytes())) {
         Some(url) => {
-            // The query is left out, because it can repeat a token from our URL. The words of our
-            // headers do not count here: the target often starts like `Origin`.
+            // The query is left out, because it can repeat a token from our URL.
             let target = url.split(['?', '#']).next().unwrap_or_default();
-            let target = if secrets.repeats_value(target) { REDACTED } else { target };
+            let target = if secrets.is_in_target(target) { REDACTED } else { target };
             format!("; it redirects to {target:?}")
         }
-        // A SockJS endpoint responds with 400, or in older versions of Spring with its welcome page.
+        // Each of these causes gives a 400, or an ordinary page such as SockJS's welcome.
         None if status == 200 || status == 400 => {
-            "; for a SockJS endpoint, append /websocket to the path".to_owned()
+            "; perhaps the port needs wss://, or a proxy drops the Upgrade header; \
+             for a SockJS endpoint, append /websocket to the path"
+                .to_owned()
         }
         None => String::new(),
     };
-    let explanation = explanation.filter(|line| !secrets.repeats_request(line));
+    let explanation = explanation.map(|line| secrets.redact(&line, Secrets::repeats_request));
     let explanation = explanation.map_or_else(String::new, |line| {
         format!(": {:?}", line.chars().take(MAX_EXPLANATION_LEN).collect::<String>())
     });

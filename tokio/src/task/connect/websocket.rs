@@ -15,7 +15,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{self, Message};
 
-use super::secrets::{REDACTED, Secrets};
+use super::secrets::Secrets;
 use super::ticker::Ticker;
 use crate::config::{AsyncSocket, Config};
 use crate::profile::Peer;
@@ -115,9 +115,7 @@ impl MonitoredWebSocket {
     fn redact(&self, mut error: io::Error) -> io::Error {
         if let Some(close) = error.get_mut().and_then(|inner| inner.downcast_mut::<AbnormalClose>())
         {
-            if self.secrets.repeats_token(&close.reason) {
-                REDACTED.clone_into(&mut close.reason);
-            }
+            close.reason = self.secrets.redact(&close.reason, Secrets::repeats_token);
         }
         error
     }
