@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use stomp_tokio::SubscriptionStatus::{self, Active, Ended};
-use stomp_tokio::{Client, Config, EndReason, Profile};
+use stomp_tokio::{Client, CloseReason, Config, EndReason, Failure, HeartBeat, Profile};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -45,7 +45,7 @@ async fn count_pings(socket: &mut Socket) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn pings_replace_missing_heart_beats() {
-    let only_outgoing = plain().heart_beat(stomp_tokio::HeartBeat { outgoing: 1000, incoming: 0 });
+    let only_outgoing = plain().heart_beat(HeartBeat { outgoing: 1000, incoming: 0 });
     for (config, headers, pings) in [
         (plain(), "", 10),
         (with_heart_beats(), "heart-beat:0,0\n", 20),
@@ -55,6 +55,47 @@ async fn pings_replace_missing_heart_beats() {
         assert_eq!(count_pings(&mut socket).await, pings, "{headers}");
         assert!(client.state().is_connected());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pings_fill_the_gaps_between_slow_heart_beats() {
+    // The slower side decides the interval.
+    for (outgoing, accepted, pings) in
+        [(20_000, 1000, 0), (20_001, 1000, 10), (60_000, 1000, 10), (1000, 60_000, 10)]
+    {
+        let config = plain().heart_beat(HeartBeat { outgoing, incoming: 0 });
+        let (_client, socket) = start(config, &format!("heart-beat:0,{accepted}\n")).await;
+        let messages: Vec<_> = socket.take_until(sleep(secs(205))).collect().await;
+        let seen = messages.iter().filter(|message| message.as_ref().unwrap().is_ping()).count();
+        assert_eq!(seen, pings, "{outgoing}, {accepted}");
+        assert!(messages.len() >= pings + 3, "the heart-beats are missing");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ping_between_slow_heart_beats_needs_no_pong() {
+    let config = plain().heart_beat(HeartBeat::every(secs(60)));
+    let (client, mut socket) = start(config, "heart-beat:1000,1000\n").await;
+    for _ in 0..20 {
+        sleep(secs(60)).await;
+        socket.send("\n".into()).await.unwrap();
+    }
+    assert!(client.state().is_connected());
+}
+
+#[tokio::test(start_paused = true)]
+async fn pong_is_no_heart_beat() {
+    let config = plain().heart_beat(HeartBeat::every(secs(60)));
+    let (client, socket) = start(config, "heart-beat:1000,1000\n").await;
+    // Reading answers the pings.
+    tokio::spawn(socket.count());
+    let mut watch = client.watch();
+    let state = timeout(secs(125), watch.wait_for(|state| !state.is_connected())).await;
+    let failure = state.unwrap().unwrap().last_error.clone().unwrap();
+    assert!(
+        matches!(failure, Failure::Session { reason: CloseReason::PeerSilent, .. }),
+        "{failure}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -24,7 +24,7 @@ use crate::transport::{Received, Transport, WebSocket};
 
 const READ_BUFFER_LEN: usize = 16 << 10;
 
-/// Servers and proxies commonly close a WebSocket after 60 idle seconds.
+/// Servers and proxies commonly close a WebSocket after 50 or 60 idle seconds.
 const MAX_PING_INTERVAL: Duration = Duration::from_secs(20);
 
 pub(super) struct MonitoredWebSocket {
@@ -94,8 +94,8 @@ impl MonitoredWebSocket {
         let declined = if agreed.incoming.is_none() { self.requested_interval } else { None };
         let period = match (declined, agreed.outgoing) {
             (Some(interval), _) => interval.min(MAX_PING_INTERVAL),
-            (None, None) => MAX_PING_INTERVAL,
-            (None, Some(_)) => return,
+            (None, Some(interval)) if interval <= MAX_PING_INTERVAL => return,
+            (None, _) => MAX_PING_INTERVAL,
         };
         if self.pings.tick(cx, period) {
             if self.ping == Ping::Idle {
