@@ -114,6 +114,9 @@ pub enum Error {
         message: String,
     },
     /// The connection was lost, and with it the message or transaction that the request refers to.
+    ///
+    /// `subscribe` also returns it if RabbitMQ [keeps closing the WebSocket](crate::guide::servers#rabbitmq)
+    /// instead of answering.
     ConnectionLost,
     /// The receipt or reply did not arrive within the call's timeout.
     TimedOut,

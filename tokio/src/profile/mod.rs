@@ -150,6 +150,12 @@ impl Peer {
         self.is_websocket && self.endpoint().closes_websocket_silently
     }
 
+    /// Returns whether the reason of a WebSocket's normal Close message means that the server's
+    /// handler of the session has crashed, which a request can cause.
+    pub(crate) fn is_crash(&self, close_text: &str) -> bool {
+        self.endpoint().websocket_crash_reason == Some(close_text)
+    }
+
     /// Returns the heart-beat timing for this server.
     pub(crate) fn heart_beat_timing(&self) -> HeartBeatTiming {
         let mut timing = self.timing.unwrap_or(HeartBeatTiming {

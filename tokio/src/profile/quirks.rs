@@ -31,6 +31,8 @@ pub(crate) struct Quirks {
     pub(crate) websocket_max_message_len: Option<usize>,
     /// Whether it can close a WebSocket without sending the ERROR of a refusal.
     pub(super) closes_websocket_silently: bool,
+    /// The reason in the normal Close message that it sends when its handler of a session crashes.
+    pub(super) websocket_crash_reason: Option<&'static str>,
     /// Whether it keeps memory for each transaction id until the connection ends. Reusing an id
     /// needs frames to stay in order, which a relay does not promise.
     pub(super) keeps_transaction_ids: bool,
@@ -106,6 +108,7 @@ pub(super) const GENERIC: Quirks = Quirks {
     has_known_errors: false,
     websocket_max_message_len: None,
     closes_websocket_silently: false,
+    websocket_crash_reason: None,
     keeps_transaction_ids: false,
     idle_timeout: None,
     silent_intervals: 1,
@@ -131,6 +134,7 @@ pub(super) const RABBITMQ: Quirks = Quirks {
     name: Some("RabbitMQ"),
     has_known_errors: true,
     closes_websocket_silently: true,
+    websocket_crash_reason: Some("STOMP died"),
     opens_temp_queues: true,
     cumulative_ack_spans_subscriptions: true,
     keeps_unacked: true,

@@ -223,7 +223,8 @@ async fn run_connection(
             if reason != CloseReason::Disconnected {
                 pump.lock().state.reporter.session_failed(&reason, io);
             }
-            let has_rejection = pump.lock().state.end(&reason, Instant::now());
+            let close_text = transport.close_reason();
+            let has_rejection = pump.lock().state.end(&reason, close_text, Instant::now());
             Ok(if has_lasted || has_rejection { Progress::Healthy } else { progress })
         }
         (None, CloseReason::TimedOut, _) => Err(ConnectError::TimedOut),

@@ -37,8 +37,10 @@ pub struct WebSocket<W, M> {
     socket: W,
     to_message: ToMessage<M>,
     to_payload: fn(M) -> Option<Bytes>,
-    /// Returns `Eof` or an error for a Close message, and `Data` for any other.
-    check_close: fn(&M) -> io::Result<Received>,
+    /// Returns the reason of a normal Close message, or an error for any other Close.
+    check_close: fn(&M) -> io::Result<Option<String>>,
+    /// The reason of the peer's normal Close message, once that has arrived.
+    pub(crate) close_reason: Option<String>,
     max_message_len: usize,
     is_binary: bool,
     /// The unsent part of a frame that is being split.
@@ -109,7 +111,8 @@ impl<W, M> WebSocket<W, M> {
             socket,
             to_message: ToMessage::Owned { text, binary },
             to_payload: payload,
-            check_close: |_| Ok(Received::Data),
+            check_close: |_| Ok(None),
+            close_reason: None,
             max_message_len: usize::MAX,
             is_binary: false,
             rest: Bytes::new(),
@@ -174,8 +177,9 @@ impl<W> WebSocket<W, Message> {
                         AbnormalClose { code: close.code.into(), reason: close.reason.to_string() };
                     Err(io::Error::new(ErrorKind::ConnectionAborted, error))
                 }
-                Message::Close(_) => Ok(Received::Eof),
-                _ => Ok(Received::Data),
+                Message::Close(Some(close)) => Ok(Some(close.reason.to_string())),
+                Message::Close(None) => Ok(Some(String::new())),
+                _ => Ok(None),
             },
             ..Self::new(socket, |message| {
                 (message.is_text() || message.is_binary()).then(|| message.into_data())
@@ -224,8 +228,8 @@ where
             return Poll::Ready(Ok(Received::Eof));
         };
         let message = message.map_err(to_io)?;
-        let received = (self.check_close)(&message);
-        if !matches!(received, Ok(Received::Data)) {
+        let close = (self.check_close)(&message);
+        if !matches!(close, Ok(None)) {
             // The library has queued its reply to the Close, and the driver may never flush again.
             let _ = Pin::new(&mut self.socket).poll_flush(cx);
         }
@@ -233,7 +237,8 @@ where
             Some(payload) => inbox.extend_from_slice(&payload),
             None => self.unflushed_pongs += 1,
         }
-        Poll::Ready(received)
+        self.close_reason = close?;
+        Poll::Ready(Ok(if self.close_reason.is_some() { Received::Eof } else { Received::Data }))
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>, outbox: &mut Outbox) -> Poll<io::Result<()>> {
@@ -289,11 +294,16 @@ pub(crate) fn to_io(error: impl Into<BoxError>) -> io::Error {
     let error: BoxError = error.into();
     #[cfg(feature = "websocket")]
     let error = {
-        use tungstenite::error::ProtocolError::ResetWithoutClosingHandshake;
+        use tungstenite::Error::{AlreadyClosed, ConnectionClosed, Protocol};
+        use tungstenite::error::ProtocolError::{ResetWithoutClosingHandshake, SendAfterClosing};
         match error.downcast().map(|error| *error) {
             Ok(tungstenite::Error::Io(error)) => return error,
-            Ok(error @ tungstenite::Error::Protocol(ResetWithoutClosingHandshake)) => {
+            Ok(error @ Protocol(ResetWithoutClosingHandshake)) => {
                 return io::Error::new(ErrorKind::ConnectionReset, error);
+            }
+            // The peer's Close came before our write. `InvalidData` would mean that a retry is useless.
+            Ok(error @ (Protocol(SendAfterClosing) | AlreadyClosed | ConnectionClosed)) => {
+                return io::Error::new(ErrorKind::BrokenPipe, error);
             }
             Ok(error) => error.into(),
             Err(error) => error,

@@ -30,3 +30,4 @@ mod undeliverable;
 mod upgrade;
 mod waking;
 mod websocket;
+mod websocket_close;

@@ -96,6 +96,16 @@ impl Connection {
         self.subprotocol
     }
 
+    /// Returns the reason that the server gave, if it has closed a WebSocket normally. The text is
+    /// not redacted.
+    pub(super) fn close_reason(&self) -> Option<&str> {
+        match &self.framing {
+            Framing::Bytes(_) => None,
+            #[cfg(feature = "websocket")]
+            Framing::WebSocket(socket) => socket.close_reason(),
+        }
+    }
+
     /// Keeps the server from closing the connection for idleness or for an oversized WebSocket message.
     /// Call it before each I/O step of an established session.
     pub(super) fn keep_alive(

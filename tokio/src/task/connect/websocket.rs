@@ -89,7 +89,11 @@ impl MonitoredWebSocket {
         }
     }
 
-    /// Sends pings in place of the heart-beats that were not negotiated.
+    pub(super) fn close_reason(&self) -> Option<&str> {
+        self.inner.close_reason.as_deref()
+    }
+
+    /// Sends pings in place of heart-beats that were not negotiated, and between slow ones.
     pub(super) fn ping_if_due(&mut self, cx: &mut Context<'_>, agreed: HeartBeatIntervals) {
         let declined = if agreed.incoming.is_none() { self.requested_interval } else { None };
         let period = match (declined, agreed.outgoing) {

@@ -13,12 +13,19 @@ use crate::task::outcome::{Ending, Pending, RequestKind, RequestOutcome, decide}
 use crate::task::sorted_queue::SortedQueue;
 use crate::task::transactions::{Transactions, parse_receipt};
 
+/// A `subscribe` that was the oldest pending request in this many crashed sessions is assumed to be
+/// their cause. Fewer can be a coincidence, because a broker that stops ends its sessions that way too.
+const MAX_CRASHES: u8 = 3;
+
 impl Ledger {
     /// Returns the calls that fail with the session. The other calls of the application are ready for
     /// the next one. Resubscribes are dropped, because the next session plans its own.
+    ///
+    /// `has_crashed` is whether the server reported a [crash](Peer::is_crash) instead of an ERROR.
     pub(in crate::task) fn end_session(
         &mut self,
         error: Option<&Frame>,
+        has_crashed: bool,
         unconfirmed: impl Iterator<Item = Unconfirmed>,
         peer: &Peer,
         transactions: &Transactions,
@@ -29,6 +36,7 @@ impl Ledger {
         // request was written.
         let sent = |receipt| sent.get(&receipt).copied().unwrap_or(Sent::Written);
         let outcomes = self.outcomes(error, sent, peer, transactions);
+        let oldest = self.pending.iter().next().map(|(_, key)| *key);
         self.pending = SortedQueue::default();
         self.marks = Marks::default();
         self.window.end_session();
@@ -51,6 +59,15 @@ impl Ledger {
                     let is_first_loss = self.lost_resubscribes.insert(key);
                     if !is_first_loss {
                         outcome = RequestOutcome::RetryAsSuspect;
+                    }
+                }
+                // A new `subscribe` has no timeout, so nothing else would end these reconnects.
+                let is_new_subscribe = matches!(entry.call.operation, Operation::Subscribe(_))
+                    && !entry.call.is_resubscribe();
+                if has_crashed && is_new_subscribe && oldest == Some(key) {
+                    entry.crashes += 1;
+                    if entry.crashes == MAX_CRASHES {
+                        outcome = RequestOutcome::Unknown;
                     }
                 }
             }

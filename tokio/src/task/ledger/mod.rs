@@ -71,6 +71,9 @@ struct Entry {
     /// How many sessions have ended after writing the call's frame.
     losses: u8,
     suspicions: u8,
+    /// How many sessions have [crashed](crate::profile::Peer::is_crash) while the call was a
+    /// `subscribe` and the oldest pending request.
+    crashes: u8,
 }
 
 #[derive(Clone, Copy)]
@@ -362,7 +365,7 @@ impl Drop for Ledger {
 
 impl Entry {
     fn new(call: Call) -> Self {
-        Self { call, frame: None, sent: Sent::NotWritten, losses: 0, suspicions: 0 }
+        Self { call, frame: None, sent: Sent::NotWritten, losses: 0, suspicions: 0, crashes: 0 }
     }
 
     fn is_message(&self) -> bool {

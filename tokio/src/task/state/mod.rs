@@ -258,8 +258,13 @@ impl ClientState {
     }
 
     /// Decides the outcome of the calls and subscriptions of a session that has ended. Returns whether
-    /// the broker rejected one of them.
-    pub(super) fn end(&mut self, reason: &CloseReason, now: Instant) -> bool {
+    /// the broker rejected one of them. `close_text` is the reason in a WebSocket's normal Close message.
+    pub(super) fn end(
+        &mut self,
+        reason: &CloseReason,
+        close_text: Option<&str>,
+        now: Instant,
+    ) -> bool {
         let (Some(protocol), Some(live)) = (&self.protocol, self.live.take()) else { return false };
         let frame =
             if let CloseReason::Error { frame, .. } = reason { Some(&**frame) } else { None };
@@ -267,8 +272,15 @@ impl ClientState {
         self.signals.losses.fetch_add(self.ledger.has_unflushed().into(), Relaxed);
         self.old_handles = self.subscriptions.end_session();
         self.resubscribes.end_session();
-        let failed =
-            self.ledger.end_session(frame, protocol.unconfirmed(), &self.peer, &live.transactions);
+        let has_crashed =
+            frame.is_none() && close_text.is_some_and(|text| self.peer.is_crash(text));
+        let failed = self.ledger.end_session(
+            frame,
+            has_crashed,
+            protocol.unconfirmed(),
+            &self.peer,
+            &live.transactions,
+        );
         self.cancel_receipt_warning();
 
         let is_permanent =
