@@ -97,6 +97,7 @@ impl Draft {
             });
             message.headers.append(&mut headers);
             // ActiveMQ reads a message without `content-length` as text.
+            message.always_has_length = had_length && self.content_length.is_none();
             if !had_length && is_text(&message.body) {
                 message.content_length = ContentLength::Omit;
             }

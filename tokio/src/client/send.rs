@@ -119,8 +119,8 @@ impl<'a> Send<'a> {
     /// leave it out. The copy is persistent only if the original is, so set `persistent:true` when you
     /// send to a queue for failures.
     ///
-    /// A message keeps its type on ActiveMQ, unless its body is empty: `content-length` is written if
-    /// the original had it, and otherwise only if the body is not UTF-8 or contains a NUL.
+    /// A message keeps its type on ActiveMQ: `content-length` is written if the original had it, even
+    /// for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
     /// [`content_length`](Self::content_length) overrides that.
     #[doc(alias = "relay")]
     pub fn forward(mut self, message: &Message) -> Self {

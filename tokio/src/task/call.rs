@@ -102,6 +102,8 @@ pub(crate) struct OutgoingMessage {
     pub(crate) headers: OwnedHeaders,
     pub(crate) body: Bytes,
     pub(crate) content_length: ContentLength,
+    /// Whether `content-length` is written even for an empty body, whatever `content_length` says.
+    pub(crate) always_has_length: bool,
     pub(crate) has_receipt: bool,
 }
 
@@ -197,6 +199,7 @@ impl OutgoingMessage {
             headers: Vec::new(),
             body: Bytes::new(),
             content_length: ContentLength::Automatic,
+            always_has_length: false,
             has_receipt,
         }
     }

@@ -1,7 +1,10 @@
 //! Building blocks for the requests of the sans-IO client.
 
+use std::sync::LazyLock;
+
 use bytes::{Bytes, BytesMut};
 use stomp_proto::client::{ReceiptId, SendRequest};
+use stomp_proto::{Command, Frame};
 use tokio::time::Instant;
 
 use super::call::{OutgoingMessage, OwnedHeaders};
@@ -9,6 +12,10 @@ use crate::profile::Peer;
 
 /// A body of up to this many bytes is cheaper to copy than to share.
 const MAX_COPIED_LEN: usize = 512;
+
+/// The core writes `content-length` for an empty body only if it relays a frame with that header.
+static FRAME_WITH_LENGTH: LazyLock<Frame> =
+    LazyLock::new(|| Frame::builder(Command::Send).header("content-length", "0").build());
 
 /// The sans-IO client.
 pub(super) type ProtoClient = stomp_proto::Client<Instant>;
@@ -55,13 +62,17 @@ pub(super) fn send_request<'a>(
     peer: &Peer,
     buffer: &mut BodyBuffer,
 ) -> SendRequest<'a> {
-    let mut request = SendRequest::new(&message.destination).body(buffer.duplicate(&message.body));
+    let request = if message.always_has_length {
+        SendRequest::relay(&FRAME_WITH_LENGTH).destination(&message.destination)
+    } else {
+        SendRequest::new(&message.destination).content_length(message.content_length)
+    };
+    let mut request = request.body(buffer.duplicate(&message.body));
     let added_type = peer.content_type(&message.destination, &message.headers, &message.body);
     if let Some(content_type) = added_type {
         request = request.header("content-type", content_type);
     }
     with_headers(request, &message.headers, SendRequest::header)
-        .content_length(message.content_length)
 }
 
 pub(super) fn with_headers<'a, R>(

@@ -209,3 +209,17 @@ fn copy_keeps_its_jms_type() {
         });
     }
 }
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn empty_copy_of_a_bytes_message_keeps_its_jms_type() {
+    run_only(&[ActiveMq], async |f| {
+        let (client, mut jobs, queue) = worker(f).await;
+        client.send(queue).body("job").await.unwrap();
+        let job = f.next(&mut jobs).await?;
+
+        client.send(&f.results).forward(&job).body("").await.map_err(|error| error.to_string())?;
+        job.ack().await.unwrap();
+        ensure_header(&only_copy(f, client, jobs).await?, "content-length", Some("0"))
+    });
+}

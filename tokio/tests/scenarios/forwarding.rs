@@ -145,6 +145,7 @@ async fn content_length_is_written_if_the_original_had_it_or_the_body_needs_it()
     for (headers, body, expected) in [
         ("content-length:3\n", "job", "content-length:3\n\njob"),
         ("content-length:3\n", "longer", "content-length:6\n\nlonger"),
+        ("content-length:3\n", "", "content-length:0\n\n"),
         ("", "job", "\njob"),
         ("", "", "\n"),
         ("", "a\0b", "content-length:3\n\na\0b"),
