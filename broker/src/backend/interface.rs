@@ -162,6 +162,14 @@ pub trait Channel: Send + 'static {
         false
     }
 
+    /// Returns whether [`Notice::Failed`] refused the oldest pending request, and no later one was
+    /// started. Default: `false`.
+    ///
+    /// If so, the ERROR has the `receipt-id` of that request even if several are pending.
+    fn is_oldest_refused(&self) -> bool {
+        false
+    }
+
     /// Closes the channel: cancels its consumers, deletes its exclusive queues, and requeues the
     /// unacknowledged deliveries in `open`.
     fn close(self, open: Vec<Self::Token>) -> impl Future<Output = ()> + Send;

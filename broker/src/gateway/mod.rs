@@ -239,8 +239,9 @@ impl<C: Channel> Bridge<C> {
                 None => self.confirm_oldest(server),
             },
             Notice::Failed(failure) => {
-                // With several requests pending, the failed one cannot be identified.
-                let is_known = self.pending.len() == 1 && !self.channel.is_outcome_unknown();
+                // With several requests pending, only the channel can identify the failed one.
+                let is_oldest = self.pending.len() == 1 || self.channel.is_oldest_refused();
+                let is_known = is_oldest && !self.channel.is_outcome_unknown();
                 let responder = if is_known { self.pending.pop_front() } else { None };
                 self.end(server, responder, &failure);
             }

@@ -164,7 +164,7 @@ async fn certificate_of_rabbitmq_is_verified() {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Network {
+pub(crate) enum Network {
     Up,
     /// Connections are closed.
     Down,
@@ -173,14 +173,14 @@ enum Network {
 }
 
 /// A proxy in front of RabbitMQ. It replaces the bytes `~~` from the client with invalid UTF-8.
-struct Proxy {
-    uri: String,
-    network: watch::Sender<Network>,
+pub(crate) struct Proxy {
+    pub(crate) uri: String,
+    pub(crate) network: watch::Sender<Network>,
     accepted: Arc<AtomicUsize>,
 }
 
 impl Proxy {
-    async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         let target = uri();
         let (credentials, location) = target.rsplit_once('@').unwrap();
         let (address, vhost) = location.split_once('/').unwrap();

@@ -16,7 +16,7 @@ use crate::support::{
     QUIET, TestBroker, Wire, body, delete_queues, header, is_redelivered, start_with_backend,
 };
 
-async fn start_with(configure: impl FnOnce(Amqp) -> Amqp) -> TestBroker {
+pub(crate) async fn start_with(configure: impl FnOnce(Amqp) -> Amqp) -> TestBroker {
     delete_queues(&uri()).await;
     start_with_backend(
         Config::default(),

@@ -22,6 +22,8 @@ mod amqp_load;
 mod amqp_logins;
 mod amqp_promises;
 #[cfg(unix)]
+mod amqp_refused_subscribe;
+#[cfg(unix)]
 mod amqp_restart;
 mod amqp_stalls;
 mod close_codes;

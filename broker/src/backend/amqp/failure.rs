@@ -13,8 +13,10 @@ const MAY_HAPPEN: &str = "requests without a RECEIPT may have been carried out, 
 
 /// The reason why a session ends.
 pub(super) enum AmqpFailure {
-    /// RabbitMQ refused the request.
+    /// RabbitMQ refused one of the pending requests.
     Refused(ErrorResponse),
+    /// RabbitMQ refused the oldest pending request, and no later one was started.
+    OldestRefused(ErrorResponse),
     /// RabbitMQ did not answer, so pending requests may or may not take effect.
     Unknown(ErrorResponse),
 }
@@ -38,6 +40,11 @@ impl AmqpFailure {
                 "RabbitMQ's consumer timeout has ended a session; for ack:auto see --consumer-timeout"
             );
             return Self::Unknown(response);
+        }
+        // The exception is a deprecated feature that RabbitMQ denies. Since 4.3 that includes a
+        // queue that is neither durable nor exclusive.
+        if text.starts_with("INTERNAL_ERROR - Feature `") {
+            return Self::Refused(response);
         }
         match error.kind() {
             AMQPErrorKind::Hard(_) => Self::Unknown(response),
@@ -93,8 +100,17 @@ impl AmqpFailure {
 
     /// Marks the outcome as unknown, because part of the request may have taken effect.
     pub(super) fn with_unknown_outcome(self) -> Self {
-        let (Self::Refused(response) | Self::Unknown(response)) = self;
+        let (Self::Refused(response) | Self::OldestRefused(response) | Self::Unknown(response)) =
+            self;
         Self::Unknown(response)
+    }
+
+    /// Attributes a refusal to the oldest pending request. An outage stays an outage.
+    pub(super) fn of_oldest(self) -> Self {
+        match self {
+            Self::Refused(response) => Self::OldestRefused(response),
+            Self::OldestRefused(_) | Self::Unknown(_) => self,
+        }
     }
 }
 
@@ -202,6 +218,32 @@ impl fmt::Display for Denial {
             }
             Self::ConnectionLimit => f.write_str("a connection limit of RabbitMQ is reached"),
             Self::Unavailable(error) => write!(f, "RabbitMQ is not available: {error}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lapin::protocol::AMQPError;
+
+    use super::*;
+
+    #[test]
+    fn only_a_denied_feature_is_a_refusal_among_connection_errors() {
+        use AMQPHardError::{CONNECTIONFORCED, INTERNALERROR};
+        for (kind, text, is_refusal) in [
+            (
+                INTERNALERROR,
+                "INTERNAL_ERROR - Feature `transient_nonexcl_queues` is deprecated.",
+                true,
+            ),
+            (INTERNALERROR, "INTERNAL_ERROR", false),
+            (INTERNALERROR, "INTERNAL_ERROR - Cannot declare a queue 'Feature `a`' on node", false),
+            (CONNECTIONFORCED, "CONNECTION_FORCED - INTERNAL_ERROR - Feature `a`", false),
+        ] {
+            let error = AMQPError::new(AMQPErrorKind::Hard(kind), text.into());
+            let failure = AmqpFailure::of(&ErrorKind::ProtocolError(error).into()).of_oldest();
+            assert_eq!(matches!(failure, AmqpFailure::OldestRefused(_)), is_refusal, "{text}");
         }
     }
 }

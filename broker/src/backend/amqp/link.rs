@@ -92,6 +92,8 @@ pub(super) enum Fault {
     Error(Error),
     /// An error in a COMMIT that has begun to publish.
     Midway(Error),
+    /// An error in a SUBSCRIBE.
+    Subscribe(Error),
     NotConfirmed(AmqpFailure),
 }
 
@@ -122,7 +124,7 @@ impl<'a> AmqpLink<'a> {
         })
     }
 
-    pub(super) async fn perform(&mut self, steps: Vec<AmqpStep>) -> Result<Performed, Fault> {
+    pub(super) async fn perform(&mut self, steps: Vec<AmqpStep>) -> Result<Performed, Error> {
         let mut performed = Performed::default();
         for step in steps {
             self.step(step, &mut performed).await?;

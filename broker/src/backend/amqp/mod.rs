@@ -54,6 +54,9 @@ const MAX_BYTES: usize = 1 << 20;
 /// How many times per consumer timeout the waiting messages are checked. A message is acknowledged
 /// by its second check.
 const CHECKS_PER_TIMEOUT: u32 = 4;
+/// How long a SUBSCRIBE waits for the confirms of earlier SENDs. Every later request waits with it,
+/// so without a limit one stalled queue would stop the ACKs and SENDs for all others.
+const MAX_SUBSCRIBE_DELAY: Duration = Duration::from_secs(2);
 
 impl Backend for Amqp {
     type Channel = AmqpChannel;
@@ -112,9 +115,16 @@ enum ChannelState {
     Open,
     /// RabbitMQ has stopped reading because of this alarm.
     Blocked(String),
-    Failed {
-        is_outcome_unknown: bool,
-    },
+    Failed(PendingOutcome),
+}
+
+/// What is known about the pending requests after a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PendingOutcome {
+    /// The oldest was refused, and no other was started.
+    OldestRefused,
+    /// Any of them may have taken effect.
+    Unknown,
 }
 
 struct InFlight {
@@ -166,7 +176,13 @@ impl Channel for AmqpChannel {
             }
         }
         let bytes = steps.iter().map(AmqpStep::bytes).sum();
-        self.start(TaskCommand::Perform(steps), bytes)
+        if !step::is_subscribe(&steps) {
+            return self.start(TaskCommand::Perform(steps), bytes);
+        }
+        // The delay counts from now, so that the delays of queued SUBSCRIBEs do not add up. It
+        // leaves the later requests most of their timeout.
+        let start_by = Instant::now() + MAX_SUBSCRIBE_DELAY.min(self.request_timeout / 4);
+        self.start(TaskCommand::Subscribe { steps, start_by }, bytes)
     }
 
     fn leave(&mut self) -> Submitted {
@@ -190,7 +206,7 @@ impl Channel for AmqpChannel {
             let unsent = self.consumers.take_unsent();
             self.send_settlement(Outcome::Unsent, unsent);
         }
-        while !matches!(self.state, ChannelState::Failed { .. }) {
+        while !matches!(self.state, ChannelState::Failed(_)) {
             let overdue = self.in_flight.front().map(|oldest| oldest.since + self.request_timeout);
             select! {
                 biased;
@@ -211,7 +227,7 @@ impl Channel for AmqpChannel {
                     self.task.abort();
                     let alarm = match &self.state {
                         ChannelState::Blocked(reason) => Some(reason.as_str()),
-                        ChannelState::Open | ChannelState::Failed { .. } => None,
+                        ChannelState::Open | ChannelState::Failed(_) => None,
                     };
                     return Notice::Failed(self.fail(AmqpFailure::overdue(alarm)));
                 }
@@ -221,7 +237,11 @@ impl Channel for AmqpChannel {
     }
 
     fn is_outcome_unknown(&self) -> bool {
-        self.state == ChannelState::Failed { is_outcome_unknown: true }
+        self.state == ChannelState::Failed(PendingOutcome::Unknown)
+    }
+
+    fn is_oldest_refused(&self) -> bool {
+        self.state == ChannelState::Failed(PendingOutcome::OldestRefused)
     }
 
     async fn close(mut self, _open: Vec<Token>) {
@@ -278,13 +298,21 @@ impl AmqpChannel {
     }
 
     fn fail(&mut self, failure: AmqpFailure) -> ErrorResponse {
-        let (response, is_outcome_unknown) = match failure {
+        let (response, outcome) = match failure {
             // Even after a refusal the outcome is unknown if other requests were in flight, because
             // they may have succeeded.
-            AmqpFailure::Refused(response) => (response, self.in_flight.len() > 1),
-            AmqpFailure::Unknown(response) => (response, true),
+            AmqpFailure::Refused(response) if self.in_flight.len() > 1 => {
+                (response, PendingOutcome::Unknown)
+            }
+            AmqpFailure::Refused(response) | AmqpFailure::OldestRefused(response) => {
+                (response, PendingOutcome::OldestRefused)
+            }
+            AmqpFailure::Unknown(response) => (response, PendingOutcome::Unknown),
         };
-        self.state = ChannelState::Failed { is_outcome_unknown };
-        if is_outcome_unknown { response.header("outcome", "unknown") } else { response }
+        self.state = ChannelState::Failed(outcome);
+        match outcome {
+            PendingOutcome::OldestRefused => response,
+            PendingOutcome::Unknown => response.header("outcome", "unknown"),
+        }
     }
 }

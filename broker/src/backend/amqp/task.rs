@@ -10,7 +10,7 @@ use futures_util::stream::{FuturesOrdered, Stream, StreamExt};
 use lapin::{Error, ErrorKind, Event};
 use tokio::select;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{debug, field, warn};
 
 use super::config::{Amqp, LoginRequest};
@@ -32,6 +32,9 @@ pub(super) enum TaskCommand {
     LogIn(LoginRequest),
     /// Executes the steps of one request, and reports when they have taken effect.
     Perform(Vec<AmqpStep>),
+    /// Like `Perform`, for a SUBSCRIBE. It starts when the earlier requests are confirmed, or at the
+    /// latest at `start_by`.
+    Subscribe { steps: Vec<AmqpStep>, start_by: Instant },
     /// Settles deliveries without a report.
     Settle(Outcome, Vec<Token>),
     /// Requeues the unsettled deliveries, closes the connection, and reports when that is done.
@@ -135,6 +138,7 @@ async fn serve(
         Ok(leftovers) => return link.leave(leftovers).await,
         Err(Fault::Error(error)) => reason(error, errors).await,
         Err(Fault::Midway(error)) => reason(error, errors).await.with_unknown_outcome(),
+        Err(Fault::Subscribe(error)) => reason(error, errors).await.of_oldest(),
         Err(Fault::NotConfirmed(failure)) => failure,
     };
     report(Report::Failed(failure));
@@ -147,6 +151,8 @@ async fn serve(
     Ok(())
 }
 
+/// Executes commands until one fails or the session leaves. The fault of a command is returned only
+/// after all earlier requests have been reported as done.
 async fn run_commands(
     link: &mut AmqpLink<'_>,
     commands: &mut UnboundedReceiver<TaskCommand>,
@@ -173,7 +179,14 @@ async fn run_commands(
                 }
                 link.commit(steps).await
             }
-            Some(TaskCommand::Perform(steps)) => link.perform(steps).await,
+            Some(TaskCommand::Perform(steps)) => link.perform(steps).await.map_err(Fault::Error),
+            Some(TaskCommand::Subscribe { steps, start_by }) => {
+                // A refusal closes the channel, which would lose the confirms of earlier requests.
+                while let Ok(Some(effect)) = timeout_at(start_by, effects.next()).await {
+                    report(Report::Done(effect?));
+                }
+                link.perform(steps).await.map_err(Fault::Subscribe)
+            }
             Some(TaskCommand::Settle(outcome, deliveries)) => {
                 match link.settle(outcome, deliveries).await {
                     Ok(()) => continue,
