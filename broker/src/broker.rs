@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind};
 
 use stomp_proto::Version;
 use stomp_proto::codec::Limits;
+use stomp_proto::destination::PlannerConfig;
 use stomp_proto::server::{Dialect, FrameEnd, ServerConfig};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::select;
@@ -46,6 +47,7 @@ pub struct Broker<B> {
     admin: Option<Admin>,
     origins: Arc<[Origin]>,
     limits: Limits,
+    max_session_queues: usize,
 }
 
 #[derive(Debug)]
@@ -79,6 +81,7 @@ impl<B: Backend> Broker<B> {
             admin: None,
             origins: Arc::default(),
             limits: Limits::SERVER,
+            max_session_queues: PlannerConfig::default().max_queues,
         })
     }
 
@@ -139,6 +142,17 @@ impl<B: Backend> Broker<B> {
         self
     }
 
+    /// Sets the maximum number of different `/queue` names that one session can use. Default: 1,024.
+    ///
+    /// A name counts for the rest of the session, even if its queue already existed. One more ends
+    /// the session with the ERROR `Limit exceeded`. The limit applies to every backend, but not in
+    /// [`Scheme::Original`](stomp_proto::destination::Scheme::Original), which remembers no names.
+    #[must_use]
+    pub fn max_session_queues(mut self, count: usize) -> Self {
+        self.max_session_queues = count;
+        self
+    }
+
     /// Returns the local address of the admin API, if it is enabled.
     #[must_use]
     pub fn admin_address(&self) -> Option<SocketAddr> {
@@ -164,13 +178,14 @@ impl<B: Backend> Broker<B> {
     /// Each client then gets its queued output and an ERROR. The call returns when all connections
     /// have closed, or after 10 s.
     pub async fn run(self, shutdown: impl Future<Output = ()>) {
-        let Self { config, backend, listeners, admin, origins, limits } = self;
+        let Self { config, backend, listeners, admin, origins, limits, max_session_queues } = self;
         let (end, down) = watch::channel(false);
         let service = Service {
             config,
             backend,
             origins,
             limits: Arc::new(limits),
+            max_session_queues,
             down,
             records: Records::default(),
         };
@@ -239,6 +254,7 @@ struct Service<B> {
     backend: B,
     origins: Arc<[Origin]>,
     limits: Arc<Limits>,
+    max_session_queues: usize,
     down: watch::Receiver<bool>,
     records: Records,
 }
@@ -332,7 +348,8 @@ impl<B: Backend> Service<B> {
     /// Opens a backend channel and wraps it in a bridge.
     async fn bridge(&self, limits: &Limits, entry: &Entry) -> io::Result<Bridge<B::Channel>> {
         let channel = self.backend.open_for(entry.record().peer()).await?;
-        Ok(Bridge::new(entry.record().clone(), channel, &self.config, limits))
+        let record = entry.record().clone();
+        Ok(Bridge::new(record, channel, &self.config, limits, self.max_session_queues))
     }
 
     /// Completes when the broker shuts down.

@@ -76,6 +76,7 @@ async fn serve(
     let shutdown = signals::shutdown()?;
     let mut broker = Broker::bind(options.config(), backend.clone(), &options.addresses()).await?;
     broker = broker.max_message_size(options.max_message_size.get());
+    broker = broker.max_session_queues(options.max_session_queues.get());
     if let Some(tls) = &tls {
         for address in options.tls_addresses() {
             broker = broker.listen_tls(&address, tls).await?;

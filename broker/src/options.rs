@@ -49,6 +49,10 @@ pub(crate) struct Options {
     /// Maximum size of a message's body. Each connection can hold one message beyond --memory
     #[arg(long, value_name = "BYTES", default_value = "16777216")]
     pub(crate) max_message_size: NonZeroUsize,
+    /// Maximum number of different /queue names that one session can use, whether or not the queues
+    /// exist
+    #[arg(long, value_name = "NUMBER", default_value = "1024")]
+    pub(crate) max_session_queues: NonZeroUsize,
     /// End a session whose request waits this long for a full queue or for RabbitMQ
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     request_timeout: NonZeroU32,

@@ -106,9 +106,11 @@ impl<C: Channel> Bridge<C> {
         mut channel: C,
         config: &Config,
         limits: &Limits,
+        max_queues: usize,
     ) -> Self {
         channel.set_session_name(record.session());
-        let planner = PlannerConfig { scheme: config.scheme, ..PlannerConfig::default() };
+        let planner =
+            PlannerConfig { scheme: config.scheme, max_queues, ..PlannerConfig::default() };
         Self {
             session: record.session().to_owned(),
             record,

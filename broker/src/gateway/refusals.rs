@@ -1,6 +1,6 @@
 //! The bridge's ERROR frames. They use RabbitMQ's wording where that names the problem.
 
-use stomp_proto::destination::{DestinationError, Kind, PlanError};
+use stomp_proto::destination::{DestinationError, Kind, PlanError, PlannerLimit};
 use stomp_proto::frame::name;
 use stomp_proto::server::ErrorResponse;
 
@@ -25,6 +25,9 @@ pub(super) fn failure(error: &PlanError) -> ErrorResponse {
             Some((_, subscription)) => failure.header(name::SUBSCRIPTION, subscription),
             None => failure,
         },
+        PlanError::LimitExceeded { kind: PlannerLimit::Queues, .. } => failure.explanation(
+            error.body() + "every /queue name that it has used counts (--max-session-queues)\n",
+        ),
         _ => failure,
     }
 }

@@ -21,8 +21,9 @@ impl Connection {
     async fn open(memory: &Memory, frames: &str) -> Self {
         let entry = Records::default().register(([127, 0, 0, 1], 1).into(), Protocol::Tcp);
         let channel = memory.open().await.unwrap();
-        let bridge =
-            Bridge::new(entry.record().clone(), channel, &Config::default(), &Limits::SERVER);
+        let record = entry.record().clone();
+        let max_queues = PlannerConfig::default().max_queues;
+        let bridge = Bridge::new(record, channel, &Config::default(), &Limits::SERVER, max_queues);
         let server = Server::<MemoryChannel>::new(ServerConfig::new(), Instant::now());
         let mut connection = Self { bridge, server };
         connection.server.receive(format!("CONNECT\n\n\0{frames}").as_bytes());

@@ -15,7 +15,9 @@ use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
-use crate::support::{Peer, Wire, advance_clock, header, spawn_broker, within};
+use crate::support::{
+    Peer, Wire, advance_clock, commands, delete_queues, header, spawn_broker, within,
+};
 
 #[tokio::test]
 async fn prints_its_addresses_and_shuts_down_on_a_signal() {
@@ -213,6 +215,44 @@ async fn refusal_by_a_limit_names_its_option_and_queue() {
         check("--memory", "2", "/topic/a", "absent"),
         check("--max-queues", "1", "/queue/b", "b"),
     );
+}
+
+/// Starts the binary with `options`, and checks that a session can use exactly `max` queues.
+async fn check_max_session_queues(options: &[&str], max: usize) {
+    let program = spawn_broker(&[&["--tcp", "127.0.0.1:0"], options].concat());
+    let address = program.address("tcp");
+    let send = |queue| format!("SEND\ndestination:/queue/load-{queue}\n\n\0");
+    let sends: String = (0..max).map(send).collect();
+    // The second session finds that the queues exist.
+    for one_more in ["SEND", "SUBSCRIBE\nid:0"] {
+        let mut wire = Wire::open(address).await;
+        wire.send(&format!("CONNECT\nlogin:guest\npasscode:guest\n\n\0{sends}")).await;
+        // Neither a repeated name nor another kind of destination counts.
+        wire.request("SEND\ndestination:/queue/load-0\nreceipt:r\n\n\0").await;
+        wire.request("SEND\ndestination:/amq/queue/a\nreceipt:r\n\n\0").await;
+        wire.send(&format!("{one_more}\ndestination:/queue/a\nreceipt:over\n\n\0")).await;
+        let frames = wire.receive_to_end().await;
+        assert_eq!(commands(&frames), ["ERROR"]);
+        let error = &frames[0];
+        assert_eq!(header(error, "message"), Some("Limit exceeded"), "{error}");
+        assert_eq!(header(error, "receipt-id"), Some("over"), "{error}");
+        assert!(error.contains(&format!("more than {max} queues of a session\n")), "{error}");
+        assert!(error.contains("--max-session-queues"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn max_session_queues_limits_the_names_that_a_session_uses() {
+    check_max_session_queues(&[], 1024).await;
+    check_max_session_queues(&["--max-session-queues", "1100"], 1100).await;
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn max_session_queues_applies_to_queues_in_rabbitmq() {
+    let uri = crate::amqp::uri();
+    within(delete_queues(&uri)).await;
+    check_max_session_queues(&["--amqp", &uri, "--max-session-queues", "3"], 3).await;
 }
 
 /// Starts a fake AMQP server that accepts a login, but never answers `connection.close`. It signals
