@@ -304,6 +304,37 @@ async fn unparsable_message_is_not_reported_as_an_outage() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
+async fn message_with_headers_above_frame_max_blocks_its_queue() {
+    let broker = start().await;
+    let small_frames = Amqp::new(&format!("{}?frame_max=32768", uri())).unwrap();
+    let limited = start_with_backend(Config::default(), small_frames).await;
+    let mut sender = broker.client().await;
+    sender
+        .request(SendRequest::new("/queue/a").header("h", &"x".repeat(40_000)).body("large"))
+        .await;
+    sender.send("/queue/a", "next").await;
+    sender
+        .request(SendRequest::new("/queue/b").header("h", &"x".repeat(30_000)).body("fits"))
+        .await;
+
+    let subscribe = |queue| SubscribeRequest::new(queue).ack_mode(AckMode::Client);
+    for _ in 0..2 {
+        let mut consumer = limited.client().await;
+        consumer.subscribe(subscribe("/queue/b")).await;
+        assert_eq!(consumer.bodies(1).await, ["fits"]);
+        consumer.session().subscribe(&subscribe("/queue/a")).unwrap();
+        let (message, body, _) = consumer.error().await;
+        assert_eq!(message, "broker error");
+        assert!(body.starts_with("frame too large"), "{body}");
+    }
+    sender.subscribe(subscribe("/queue/a")).await;
+    let mut bodies = sender.bodies(2).await;
+    bodies.sort();
+    assert_eq!(bodies, ["large", "next"]);
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
 async fn stopped_virtual_host_is_unavailable() {
     let broker = start_with_backend(Config::default(), Amqp::new(&uri()).unwrap()).await;
     let create = r#"rabbit_vhost:add(H, <<"test">>),
