@@ -1,0 +1,161 @@
+//! The requests that the application makes.
+
+use core::time::Duration;
+
+use stomp_proto::client::{
+    AckMode, AckRequest, BeginTransaction, DisconnectRequest, EndTransaction, ReceiptId,
+    SendRequest, SubscribeRequest, Transaction, UnsubscribeRequest,
+};
+use stomp_proto::{Client, Command, Frame, RequestError};
+use stomp_test::choices::Choices;
+
+use super::super::rules::choose_timing;
+use super::{App, RECEIPT_TIMEOUT};
+
+/// The bound that `Client::poll_notice` documents.
+const MAX_NOTICES: usize = 64;
+/// One header that is always accepted, and others that some versions or commands refuse.
+const HEADERS: [(&str, &str); 5] =
+    [("a", "b"), ("a", "b\r"), ("transaction", "t"), ("transaction", "1"), ("id", "0")];
+
+impl App {
+    /// Makes one request, which the client may refuse.
+    pub(super) fn request(&mut self, choices: &mut Choices<'_>) {
+        let modes = [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual];
+        let due = Some(self.network.now + RECEIPT_TIMEOUT);
+        match choices.below(11) {
+            0 | 1 => {
+                let id = choices.below(3).to_string();
+                let request = SubscribeRequest::new("/queue/a")
+                    .id(&id)
+                    .ack_mode(choices.pick(&modes))
+                    .header("browser", choices.pick(&["false", "true"]));
+                self.subscriptions.extend(self.client.subscribe(&request));
+            }
+            2 if !self.subscriptions.is_empty() => {
+                let subscription =
+                    self.subscriptions.swap_remove(choices.below(self.subscriptions.len()));
+                let receipt = self.client.next_receipt();
+                let request = UnsubscribeRequest::new(subscription).receipt(receipt);
+                if self.client.unsubscribe(request).is_ok() {
+                    self.pending.insert(receipt, due);
+                }
+            }
+            3 => {
+                let receipt = self.client.next_receipt();
+                let request =
+                    SendRequest::new("/queue/b").header("a", "b:c").body("hi").receipt(receipt);
+                if self.client.send(&request).is_ok() {
+                    self.pending.insert(receipt, due);
+                }
+            }
+            4 | 5 if !self.tokens.is_empty() => {
+                let token = self.tokens.swap_remove(choices.below(self.tokens.len()));
+                let mut request = AckRequest::new(&token);
+                if !self.transactions.is_empty() && choices.below(2) == 1 {
+                    request = request.transaction(&self.transactions[0]);
+                }
+                let _: Result<_, _> = match choices.below(2) {
+                    0 => self.client.ack(request),
+                    _ => self.client.nack(request),
+                };
+            }
+            6 => {
+                if let Ok(transaction) = self.client.begin() {
+                    self.add_transaction(transaction);
+                }
+            }
+            7 if !self.transactions.is_empty() => {
+                let transaction = self.transactions.swap_remove(0);
+                let end = EndTransaction::new(transaction);
+                let _: Result<_, _> = match choices.below(2) {
+                    0 => self.client.commit(end).map_err(|_| ()),
+                    _ => self.client.abort(end).map_err(|_| ()),
+                };
+            }
+            8 if choices.below(8) == 0 => self.disconnect(choices),
+            9 => {
+                let id = choices.pick(&["r", "a:b", "01", "1"]);
+                let sent = self.client.send(&SendRequest::new("/queue/b").untracked_receipt(id));
+                assert!(id != "1" || sent.is_err(), "it could confirm a tracked request");
+            }
+            10 => self.make_rare_call(choices),
+            _ => {}
+        }
+    }
+
+    /// Checks that a refused DISCONNECT has no effect. The client handles the receipt itself.
+    fn disconnect(&mut self, choices: &mut Choices<'_>) {
+        let number = |receipt: ReceiptId| receipt.to_string().parse::<u64>().unwrap();
+        let last_number = number(self.client.next_receipt());
+        let before = self.client.outbox().len();
+        let result = match choices.pick(&[None, Some("token"), Some("receipt")]) {
+            Some(name) => {
+                let request = DisconnectRequest::new().header(name, choices.pick(&["t", "t\r"]));
+                self.client.disconnect_with(&request, self.network.now)
+            }
+            None => self.client.disconnect(self.network.now),
+        };
+        assert!(!matches!(result, Err(RequestError::Full(_))));
+        assert_eq!(self.client.outbox().len() > before, result.is_ok());
+        let used = number(self.client.next_receipt()) - last_number - 1;
+        assert_eq!(used, u64::from(result.is_ok()));
+    }
+
+    fn make_rare_call(&mut self, choices: &mut Choices<'_>) {
+        match choices.below(6) {
+            0 => self.client.set_heart_beat_timing(choose_timing(choices)),
+            1 => self.client.reuse_transaction_ids(),
+            2 => {
+                let before = self.client.outbox().len();
+                let is_queued = self.client.send_heart_beat().is_ok() && before == 0;
+                assert_eq!(self.client.outbox().len(), before + usize::from(is_queued));
+            }
+            3 => {
+                let notices = core::iter::from_fn(|| self.client.poll_notice());
+                assert!(notices.count() <= MAX_NOTICES);
+            }
+            4 => {
+                let (name, value) = choices.pick(&HEADERS);
+                let transaction = self.request_with_receipt(|client, receipt| {
+                    client.begin_with(&BeginTransaction::new().header(name, value).receipt(receipt))
+                });
+                if let Some(transaction) = transaction {
+                    self.add_transaction(transaction);
+                }
+            }
+            _ => {
+                let (name, value) = choices.pick(&HEADERS);
+                let frame = Frame::builder(choices.pick(&Command::ALL)).header(name, value);
+                self.request_with_receipt(|client, receipt| {
+                    client.send_frame(&frame.header("receipt", &receipt.to_string()).build())
+                });
+            }
+        }
+    }
+
+    /// Tracks the receipt of an accepted request, and checks that a refused one queues nothing.
+    fn request_with_receipt<T>(
+        &mut self,
+        request: impl FnOnce(&mut Client<Duration>, ReceiptId) -> Result<T, RequestError>,
+    ) -> Option<T> {
+        let receipt = self.client.next_receipt();
+        let before = self.client.outbox().len();
+        let had_capacity = self.client.has_room();
+        let result = request(&mut self.client, receipt);
+        assert_eq!(self.client.outbox().len() > before, result.is_ok());
+        match result {
+            Ok(_) => {
+                self.pending.insert(receipt, Some(self.network.now + RECEIPT_TIMEOUT));
+            }
+            Err(RequestError::Full(_)) => assert!(!had_capacity),
+            Err(_) => {}
+        }
+        result.ok()
+    }
+
+    fn add_transaction(&mut self, transaction: Transaction) {
+        assert!(!self.transactions.contains(&transaction), "{transaction:?} is already open");
+        self.transactions.push(transaction);
+    }
+}
