@@ -34,7 +34,13 @@ pub fn run(input: &[u8]) {
         let names = weighted(STEPS);
         let mut steps = Vec::new();
         while choices.next().is_some() {
-            steps.push((choices.pick(&names), choices.below(3000)));
+            let name = choices.pick(&names);
+            let mut number = choices.below(3000);
+            // A read of one byte costs a whole turn, so long bodies would take most of a run's time.
+            if setup.chunking == Chunking::Bytes && matches!(name, "publish" | "send") {
+                number %= 24;
+            }
+            steps.push((name, number));
         }
         chaos::run(setup, &steps);
     }
