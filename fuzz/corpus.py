@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Moves fuzz inputs between the repository and the working corpus. `fuzz/run` calls it.
 
-    fuzz/corpus.py seed TARGET ...       fills fuzz/corpus from fuzz/inputs, the test vectors and the captures
+    fuzz/corpus.py seed TARGET ...       fills fuzz/corpus from fuzz/inputs, test vectors, captures and scenarios
     fuzz/corpus.py save TARGET FOLDER    replaces the target's file in fuzz/inputs with the inputs in FOLDER
 """
 
@@ -13,6 +13,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+
+import scenarios
 
 ROOT = Path(__file__).resolve().parent.parent
 # The start of an input that selects the settings, read sizes and application calls.
@@ -66,9 +68,18 @@ def generated(target: str) -> list[bytes]:
             return [noise(SCRIPT_LEN) + data for data in frames]
         case "server" | "client":
             incoming = sorted(streams["c2s" if target == "server" else "s2c"])
-            return [script + data for data in incoming for script in (bytes(SCRIPT_LEN), noise(SCRIPT_LEN))]
+            scenes = scenarios.CLIENTS if target == "server" else scenarios.brokers()
+            # One more byte comes first, whose bits switch rare settings on.
+            plain = [bytes(1 + SCRIPT_LEN) + data for data in incoming]
+            # A scenario needs the right calls at the right time, so it gets many scripts.
+            return plain + [noise(1 + SCRIPT_LEN) + data for data in incoming + scenes * 50]
         case "destination":
-            return [bytes(SCRIPT_LEN) + line for line in destination_vectors()]
+            texts = [*destination_vectors(), *scenarios.PLANNER_SESSIONS]
+            return [bytes([scheme]).ljust(SCRIPT_LEN, b"\0") + text for text in texts for scheme in range(2)]
+        case "builder":
+            return scenarios.BUILDER_EDITS
+        case "websocket":
+            return [bytes([versions]) + text for text in scenarios.SUBPROTOCOLS for versions in range(64)]
         case _:
             return []
 

@@ -45,7 +45,19 @@ macro_rules! replay {
     };
 }
 
-replay!(builder, client, decode, destination, pair, relay, round_trip, server, splits, timeouts);
+replay!(
+    builder,
+    client,
+    decode,
+    destination,
+    pair,
+    relay,
+    round_trip,
+    server,
+    splits,
+    timeouts,
+    websocket
+);
 
 #[test]
 fn every_target_is_replayed() {

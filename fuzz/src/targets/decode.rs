@@ -14,4 +14,7 @@ pub fn run(input: &[u8]) {
     let reads = [start, end];
     let outcome = if choices.flip() { setup.scan(reads) } else { setup.decode(reads) };
     assert_eq!(outcome, naive::decode(bytes, &setup));
+    if let Err(error) = outcome.finish {
+        assert!(rules::log_line(&error).contains(&format!("(stream offset {})", error.offset)));
+    }
 }

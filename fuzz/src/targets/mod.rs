@@ -10,6 +10,8 @@ pub mod round_trip;
 pub mod server;
 pub mod splits;
 pub mod timeouts;
+pub mod websocket;
 
 mod network;
 mod rules;
+mod writer;

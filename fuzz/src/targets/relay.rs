@@ -1,10 +1,10 @@
-//! Relays any frame with any edits, as a MESSAGE and as a SEND of each version. What is written must
-//! equal the result of the same edits on a plain list of headers.
+//! Relays any frame with any edits, as a MESSAGE, a SEND and a SUBSCRIBE of each version. What is
+//! written must equal the result of the same edits on a plain list of headers.
 
-use stomp_proto::client::SendRequest;
+use stomp_proto::client::{SendRequest, SubscribeRequest};
 use stomp_proto::codec::{self, ContentLength};
 use stomp_proto::server::{Delivery, Dialect};
-use stomp_proto::{Command, Frame, OutgoingFrame, Version};
+use stomp_proto::{Command, Frame, Version};
 use stomp_test::choices::Choices;
 use stomp_test::client_end::ClientEnd;
 use stomp_test::decoding::{Item, PlainFrame, Setup};
@@ -12,6 +12,7 @@ use stomp_test::server_end::ServerEnd;
 use stomp_test::{describe, naive};
 
 use super::rules::is_representable;
+use super::writer::Writer;
 
 /// The headers that a relay does not copy. A client owns the first four, and a server all of them.
 const OWNED: [&str; 7] = [
@@ -23,6 +24,9 @@ const OWNED: [&str; 7] = [
     "subscription",
     "ack",
 ];
+
+/// The headers that a client owns in a SUBSCRIBE.
+const OWNED_IN_SUBSCRIBE: [&str; 5] = ["id", "destination", "ack", "receipt", "content-length"];
 
 /// Names and values for edits, in addition to the frame's own.
 const TEXTS: [&str; 10] = ["a", "A", "", " a", "a:b", "a\\c", "a\n", "a\r", "a\0", "ack"];
@@ -45,18 +49,17 @@ pub fn run(input: &[u8]) {
         (0..choices.below(3)).map(|_| (choices.pick(&texts), choices.pick(&texts))).collect();
 
     let destination = frame.header("destination").unwrap_or_default();
-    let mut model = Model {
+    let received = Model {
         destination: &destination,
         headers: headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
         body: frame.body(),
         omits_length: false,
     };
-    model.remove_owned();
-    for edit in &edits {
-        model.apply(edit);
-    }
-    check_send(&frame, &edits, &model);
-    check_message(&frame, &edits, &late, model);
+    let writer = choices.pick(Writer::ALL);
+    check_subscribe(&frame, &edits, &received.edited(&OWNED_IN_SUBSCRIBE, &edits), writer);
+    let model = received.edited(&OWNED, &edits);
+    check_send(&frame, &edits, &model, writer);
+    check_message(&frame, &edits, &late, model, writer);
 }
 
 #[derive(Debug)]
@@ -85,7 +88,7 @@ impl<'a> Edit<'a> {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Model<'a> {
     destination: &'a str,
     headers: Vec<(&'a str, &'a str)>,
@@ -94,6 +97,16 @@ struct Model<'a> {
 }
 
 impl<'a> Model<'a> {
+    /// Returns a copy without the `owned` headers, and with the edits applied after that.
+    fn edited(&self, owned: &[&str], edits: &'a [Edit<'a>]) -> Self {
+        let mut model = self.clone();
+        model.remove(owned);
+        for edit in edits {
+            model.apply(edit);
+        }
+        model
+    }
+
     fn apply(&mut self, edit: &'a Edit<'a>) {
         match *edit {
             Edit::Add(name, value) => self.headers.push((name, value)),
@@ -113,8 +126,17 @@ impl<'a> Model<'a> {
         self.headers.push((name, value));
     }
 
-    fn remove_owned(&mut self) {
-        self.headers.retain(|(name, _)| !OWNED.contains(name));
+    fn remove(&mut self, names: &[&str]) {
+        self.headers.retain(|(name, _)| !names.contains(name));
+    }
+
+    /// Returns whether a client that reserves the `owned` headers can write the others exactly.
+    fn is_valid_request(&self, version: Version, owned: &[&str]) -> bool {
+        let is_allowed =
+            |header: &(&str, &str)| can_carry(version, *header) && !owned.contains(&header.0);
+        !self.destination.is_empty()
+            && can_carry(version, ("destination", self.destination))
+            && self.headers.iter().all(is_allowed)
     }
 
     /// Returns the expected frame, without the headers that `version` cannot represent.
@@ -135,7 +157,7 @@ fn can_carry(version: Version, (name, value): (&str, &str)) -> bool {
 }
 
 /// A client refuses a request that it cannot write exactly.
-fn check_send(frame: &Frame, edits: &[Edit<'_>], model: &Model<'_>) {
+fn check_send(frame: &Frame, edits: &[Edit<'_>], model: &Model<'_>, writer: Writer) {
     let request = edits.iter().fold(SendRequest::relay(frame), |request, edit| match *edit {
         Edit::Add(name, value) => request.header(name, value),
         Edit::Set(name, value) => request.set_header(name, value),
@@ -148,26 +170,50 @@ fn check_send(frame: &Frame, edits: &[Edit<'_>], model: &Model<'_>) {
     let is_binary =
         frame.header("content-length").is_some() || core::str::from_utf8(model.body).is_err();
     for version in Version::ALL {
-        let is_allowed =
-            |header: &(&str, &str)| can_carry(version, *header) && !OWNED[..4].contains(&header.0);
-        let is_valid = !model.destination.is_empty()
-            && can_carry(version, ("destination", model.destination))
-            && model.headers.iter().all(is_allowed)
+        let is_valid = model.is_valid_request(version, &OWNED[..4])
             && !(model.omits_length && model.body.contains(&0));
         let mut client = ClientEnd::connected(version).client;
         let sent = client.send(&request);
-        let written = client.outbox().next_frame();
+        let written = writer.take(client.outbox());
         assert_eq!((sent.is_ok(), written.is_some()), (is_valid, is_valid), "{sent:?}: {model:?}");
 
         let Some(written) = written else { continue };
-        let mut written = decode(&written, version);
-        let mut expected = model.frame(Command::Send, version, is_binary && !model.omits_length);
-        // Only the order of headers with the same name has a meaning.
-        for frame in [&mut written, &mut expected] {
-            frame.headers.sort_by(|one, other| one.0.cmp(&other.0));
-        }
+        let expected = model.frame(Command::Send, version, is_binary && !model.omits_length);
+        assert_eq!(sorted(decode(&written, version)), sorted(expected), "{version}: {edits:?}");
+    }
+}
+
+fn check_subscribe(frame: &Frame, edits: &[Edit<'_>], model: &Model<'_>, writer: Writer) {
+    let request = edits.iter().fold(SubscribeRequest::relay(frame), |request, edit| match *edit {
+        Edit::Add(name, value) => request.header(name, value),
+        Edit::Set(name, value) => request.set_header(name, value),
+        Edit::Remove(name) => request.remove_header(name),
+        Edit::Filter(text) => request.retain_headers(|name, value| name != text && value != text),
+        Edit::Destination(destination) => request.destination(destination),
+        Edit::Body(_) | Edit::OmitLength => request,
+    });
+    let mut expected = Model { body: b"", ..model.clone() };
+    expected.headers.push(("id", "1"));
+    // `auto` needs no header, and an unknown mode counts as `auto`.
+    let mode = frame.header("ack");
+    if let Some(mode @ ("client" | "client-individual")) = mode.as_deref() {
+        expected.headers.push(("ack", mode));
+    }
+    for version in Version::ALL {
+        let mut client = ClientEnd::connected(version).client;
+        let result = client.subscribe(&request);
+        let written = writer.take(client.outbox()).map(|bytes| sorted(decode(&bytes, version)));
+        let is_valid = model.is_valid_request(version, &OWNED_IN_SUBSCRIBE);
+        assert_eq!(result.is_ok(), is_valid, "{result:?}: {model:?}");
+        let expected = is_valid.then(|| sorted(expected.frame(Command::Subscribe, version, false)));
         assert_eq!(written, expected, "{version}: {edits:?}");
     }
+}
+
+/// Sorts the headers by name. Only the order of those with the same name has a meaning.
+fn sorted(mut frame: PlainFrame) -> PlainFrame {
+    frame.headers.sort_by(|one, other| one.0.cmp(&other.0));
+    frame
 }
 
 /// A server omits the headers that it cannot write. The `late` headers are set after `build`.
@@ -176,6 +222,7 @@ fn check_message<'a>(
     edits: &[Edit<'_>],
     late: &[(&'a str, &'a str)],
     mut model: Model<'a>,
+    writer: Writer,
 ) {
     let builder = edits.iter().fold(Delivery::relay_frame(frame), |builder, edit| match *edit {
         Edit::Add(name, value) => builder.header(name, value),
@@ -192,11 +239,11 @@ fn check_message<'a>(
         model.headers.retain(|header| can_carry(Version::V1_2, *header));
         model.set(name, value);
     }
-    model.remove_owned();
+    model.remove(&OWNED);
     for version in Version::ALL {
         let mut broker = ServerEnd::subscribed(Dialect::LENIENT, version, &["auto"]);
         let delivered = broker.server.deliver(broker.subscriptions[0], &delivery, 1);
-        let written = broker.server.outbox().next_frame();
+        let written = writer.take(broker.server.outbox());
         let is_valid = can_carry(version, ("destination", model.destination));
         assert_eq!((delivered.is_ok(), written.is_some()), (is_valid, is_valid), "{model:?}");
 
@@ -211,12 +258,11 @@ fn check_message<'a>(
     }
 }
 
-fn decode(written: &OutgoingFrame, version: Version) -> PlainFrame {
-    assert_eq!(written.is_text, core::str::from_utf8(&written.bytes).is_ok());
+fn decode(written: &[u8], version: Version) -> PlainFrame {
     let mut setup = Setup::of(version);
     // The edits can add headers to a frame that was at the limit.
     setup.config.limits.max_headers *= 2;
-    let outcome = naive::decode(&written.bytes, &setup);
+    let outcome = naive::decode(written, &setup);
     match (&outcome.items[..], outcome.finish) {
         ([Item::Frame(frame)], Ok(())) => frame.clone(),
         _ => panic!("{version}: {outcome:?}"),

@@ -1,10 +1,10 @@
 //! A decoded frame can be encoded if and only if its version can represent it. The result decodes to
-//! the same frame.
+//! the same frame. Lookups and copies of the frame agree with its list of headers.
 
 use bytes::BytesMut;
-use stomp_proto::Version;
 use stomp_proto::codec::{ContentLength, Decoder, DecoderConfig, EncodeError, Item, encode};
 use stomp_proto::frame::name;
+use stomp_proto::{Frame, Version};
 use stomp_test::decoding::{self, PlainFrame, Setup};
 
 use super::rules::is_representable;
@@ -19,8 +19,11 @@ pub fn run(input: &[u8]) {
     while let Ok(Some(item)) = decoder.next_item() {
         let Item::Frame(frame) = item else { continue };
         let decoding::Item::Frame(mut plain) = frame.as_frame_ref().into() else { continue };
-        // The encoder omits malformed lines.
+        check_lookups(&frame, &plain);
+        // The builder and the encoder omit malformed lines.
         plain.malformed.clear();
+        let copy = frame.to_builder().build();
+        assert_eq!(decoding::Item::from(copy.as_frame_ref()), decoding::Item::Frame(plain.clone()));
         let representable = plain
             .headers
             .iter()
@@ -37,6 +40,17 @@ pub fn run(input: &[u8]) {
             Err(error) => panic!("{version}: {error}: {frame:?}"),
         }
         assert!(out.is_empty());
+    }
+}
+
+/// A lookup finds the headers that the iterator yields, and the first of them wins.
+fn check_lookups(frame: &Frame, plain: &PlainFrame) {
+    // Looking up every name would take quadratic time.
+    for (name, _) in plain.headers.iter().rev().take(3) {
+        let headers = plain.headers.iter().filter(|header| header.0 == *name);
+        let values: Vec<_> = headers.map(|header| header.1.as_str()).collect();
+        assert_eq!(frame.header(name).as_deref(), Some(values[0]));
+        assert!(frame.headers().get_all(name).eq(values));
     }
 }
 

@@ -1,7 +1,9 @@
-//! Settings and encoding rules that several targets share.
+//! Settings, encoding rules and checks of errors that several targets share.
+
+use core::error::Error;
 
 use stomp_proto::codec::{Limits, MalformedHeader};
-use stomp_proto::{Command, HeartBeatPolicy, HeartBeatTiming, Version};
+use stomp_proto::{Command, HeartBeatPolicy, HeartBeatTiming, RequestError, Version};
 use stomp_test::choices::Choices;
 use stomp_test::decoding::Setup;
 use stomp_test::ms;
@@ -23,6 +25,11 @@ pub(super) fn choose_setup(choices: &mut Choices<'_>) -> Setup {
     setup
 }
 
+/// Returns the lowest bits of a byte, each of which switches a setting on.
+pub(super) fn bits<const N: usize>(byte: u8) -> [bool; N] {
+    core::array::from_fn(|bit| byte & (1 << bit) != 0)
+}
+
 /// Returns a timing with any policy, whose margin and grace period can be zero.
 pub(super) fn choose_timing(choices: &mut Choices<'_>) -> HeartBeatTiming {
     HeartBeatTiming {
@@ -32,6 +39,23 @@ pub(super) fn choose_timing(choices: &mut Choices<'_>) -> HeartBeatTiming {
         policy: choices.pick(&[HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always]),
         ..HeartBeatTiming::default()
     }
+}
+
+/// Returns the text of an error, and checks that a peer cannot start a line in a log through it.
+pub(super) fn log_line(error: &dyn Error) -> String {
+    let text = error.to_string();
+    assert!(!text.is_empty() && !text.contains(char::is_control), "{text:?}");
+    if let Some(source) = error.source() {
+        log_line(source);
+    }
+    text
+}
+
+/// Checks that a refusal is transient exactly if its text names a limit.
+pub(super) fn check_refusal(error: &RequestError) {
+    let text = log_line(error);
+    let names_limit = text.rsplit_once('(').is_some_and(|(_, end)| end.starts_with("Limits::max_"));
+    assert_eq!(error.is_transient(), names_limit, "{text}");
 }
 
 /// Applies the rules that `encode` documents for header names and values.

@@ -1,51 +1,38 @@
 //! Feeds any bytes to a client with a scripted application and an unreliable driver. The output is
-//! valid, each receipt is confirmed once or listed as unconfirmed, and `Closed` comes last.
+//! valid, each receipt is confirmed once or listed as unconfirmed, and `Closed` comes last. After a
+//! reconnect, the subscriptions continue and everything else is stale.
 
 mod requests;
+mod settings;
+mod subscriptions;
 
 use alloc::collections::BTreeMap;
+use core::mem;
 use core::time::Duration;
 
 use stomp_proto::client::{
-    AckToken, Connected, Deviation, Event, Leniency, ReceiptId, SubscriptionHandle, Transaction,
+    AckToken, Connected, Event, ReceiptId, SendRequest, SubscriptionHandle, Transaction,
 };
-use stomp_proto::codec::Limits;
-use stomp_proto::{Client, ClientConfig, CloseReason, Frame, HeartBeat, Io, Version, VersionSet};
+use stomp_proto::server::FrameEnd;
+use stomp_proto::{Client, ClientConfig, CloseReason, Frame, Io, RequestError, UsageError};
 use stomp_test::choices::Choices;
 use stomp_test::client_app::ClientApp;
 
 use super::network::Network;
+use super::rules::log_line;
+use settings::{PASSCODE, Settings};
+use subscriptions::Subscriptions;
 
-const PASSCODE: &str = "secret";
-const RECEIPT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Separates what the broker sends on one connection from what it sends on the next.
+const RECONNECT: &[u8] = b"<reconnect>";
+const MAX_SESSIONS: usize = 3;
 
 /// Checks one input, and panics if it finds a fault.
 pub fn run(input: &[u8]) {
+    let Some((switches, input)) = input.split_first() else { return };
     let Some((mut choices, bytes)) = Choices::and_data(input) else { return };
-    let mut config = ClientConfig::new("broker").login("user").passcode(PASSCODE);
-    config = config.heart_beat(HeartBeat { outgoing: 1000, incoming: 1000 });
-    let versions = choices.option(3).map_or(VersionSet::ALL, |index| Version::ALL[index].into());
-    config = config.versions(versions).receipt_timeout(RECEIPT_TIMEOUT);
-    if choices.below(2) == 1 {
-        config = config.limits(Limits {
-            max_head_len: 200,
-            max_connect_head_len: 100,
-            max_body_len: 50,
-            max_inbox_len: 300,
-            max_outbox_len: 400,
-            ..Limits::CLIENT
-        });
-    }
-    let strictness = match choices.below(8) {
-        3 => Strictness::StrictLeniency,
-        7 => Strictness::Strict,
-        _ => Strictness::Lenient,
-    };
-    config = match strictness {
-        Strictness::Lenient => config,
-        Strictness::StrictLeniency => config.leniency(Leniency::STRICT),
-        Strictness::Strict => config.strict(),
-    };
+    let settings = Settings::choose(*switches, &mut choices);
+    let config = settings.config();
     let size = 1 + choices.below(32);
     assert_eq!(
         receive_all(&config, bytes.chunks(size)),
@@ -53,44 +40,31 @@ pub fn run(input: &[u8]) {
         "reads of {size}"
     );
 
-    let client = Client::new(config.clone(), Duration::ZERO).unwrap();
     let mut app = App {
-        client,
-        versions,
-        strictness,
-        network: Network::default(),
-        subscriptions: Vec::new(),
+        client: Client::new(config, Duration::ZERO).unwrap(),
+        settings,
+        network: Network::new(FrameEnd::Nul, Duration::ZERO),
+        subscriptions: Subscriptions::default(),
+        handles: Vec::new(),
         tokens: Vec::new(),
         transactions: Vec::new(),
         pending: BTreeMap::new(),
         is_closed: false,
-        input_has_passcode: bytes.windows(PASSCODE.len()).any(|text| text == PASSCODE.as_bytes()),
+        input_has_passcode: find(bytes, PASSCODE.as_bytes()).is_some(),
     };
     let mut rest = bytes;
-    while !rest.is_empty() && app.network.driver.wants_read() {
-        let size = rest.len().min(1 + choices.below(64));
-        app.client.receive(&rest[..size]);
-        rest = &rest[size..];
-        app.turn(&mut choices);
+    for _ in 0..MAX_SESSIONS {
+        let end = find(rest, RECONNECT);
+        app.play_session(&rest[..end.unwrap_or(rest.len())], &mut choices);
+        // Reconnecting must work whatever state the session ended in.
+        app.reconnect(&mut choices);
+        let Some(end) = end else { break };
+        rest = &rest[end + RECONNECT.len()..];
     }
-    match choices.below(3) {
-        0 => app.client.handle_eof(),
-        1 => app.client.handle_lost(),
-        _ => {}
-    }
-    for _ in 0..20 {
-        app.network.now += Duration::from_secs(3600);
-        app.turn(&mut choices);
-    }
-    app.client.handle_lost();
-    app.turn(&mut choices);
-    assert!(app.is_closed && app.network.driver.is_finished());
-    let unconfirmed = app.client.unconfirmed().map(|request| request.receipt);
-    assert!(unconfirmed.eq(app.pending.into_keys()));
-    // Reconnecting must work whatever state the session ended in.
-    if app.client.reconnect(config, app.network.now).is_ok() {
-        assert!(matches!(app.client.poll_io(app.network.now), Io::Wait { write: true, .. }));
-    }
+}
+
+fn find(bytes: &[u8], text: &[u8]) -> Option<usize> {
+    bytes.windows(text.len()).position(|window| window == text)
 }
 
 /// Returns the frames and the CONNECTED that a client without requests accepts, and why its session ends.
@@ -112,20 +86,14 @@ fn receive_all<'a>(
     (app.frames, app.connected, app.closed)
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Strictness {
-    Lenient,
-    /// `Leniency::STRICT`, which still keeps malformed lines.
-    StrictLeniency,
-    Strict,
-}
-
 struct App {
     client: Client<Duration>,
-    versions: VersionSet,
-    strictness: Strictness,
+    settings: Settings,
     network: Network,
-    subscriptions: Vec<SubscriptionHandle>,
+    subscriptions: Subscriptions,
+    /// The handles that the application has not tried to unsubscribe in this session.
+    handles: Vec<SubscriptionHandle>,
+    /// Until CONNECTED arrives, the tokens and transactions are those of an earlier session.
     tokens: Vec<AckToken>,
     transactions: Vec<Transaction>,
     /// The pending receipts, each with its deadline until it is reported as overdue.
@@ -136,36 +104,52 @@ struct App {
 }
 
 impl App {
+    fn play_session(&mut self, mut rest: &[u8], choices: &mut Choices<'_>) {
+        while !rest.is_empty() && self.network.driver.wants_read() {
+            let size = rest.len().min(1 + choices.below(64));
+            self.client.receive(&rest[..size]);
+            rest = &rest[size..];
+            self.turn(choices);
+        }
+        match choices.below(3) {
+            0 => self.client.handle_eof(),
+            1 => self.client.handle_lost(),
+            _ => {}
+        }
+        for _ in 0..20 {
+            self.network.now += Duration::from_secs(3600);
+            self.turn(choices);
+        }
+        self.client.handle_lost();
+        self.turn(choices);
+        assert!(self.is_closed && self.network.driver.is_finished());
+        if let Some((connect, frames)) = self.network.frames.split_first() {
+            self.settings.check_connect(connect);
+            self.subscriptions.check_output(frames);
+        }
+    }
+
+    fn reconnect(&mut self, choices: &mut Choices<'_>) {
+        let now = self.network.now;
+        let unconfirmed: Vec<_> = self.client.unconfirmed().collect();
+        let receipts = unconfirmed.iter().map(|request| request.receipt);
+        assert!(receipts.eq(mem::take(&mut self.pending).into_keys()));
+        assert_eq!(self.client.reconnect(self.settings.config(), now), Ok(unconfirmed));
+        assert!(matches!(self.client.poll_io(now), Io::Wait { write: true, .. }));
+        self.network = Network::new(FrameEnd::Nul, now);
+        self.is_closed = false;
+        self.handles = self.subscriptions.reconnect();
+        if !self.handles.is_empty() && choices.one_in(4) {
+            let handle = choices.pick(&self.handles);
+            assert_eq!(self.client.unsubscribe(handle).is_ok(), self.subscriptions.cancel(handle));
+        }
+    }
+
     fn turn(&mut self, choices: &mut Choices<'_>) {
         self.network.pass_time(choices);
         while let Some(event) = self.client.poll_event(self.network.now) {
             assert!(!self.is_closed, "{event:?} after the last event");
-            match event {
-                Event::Message(message) => {
-                    let malformed = message.as_frame().malformed_headers().count();
-                    assert!(self.strictness != Strictness::Strict || malformed == 0);
-                    self.tokens.extend(message.token());
-                }
-                Event::Receipt(id) => {
-                    assert!(self.pending.remove(&id).is_some(), "{id}");
-                    self.check_receipt_headers(&id.to_string());
-                }
-                Event::ReceiptOverdue(id) => {
-                    let due = self.pending.insert(id, None).flatten();
-                    assert!(due.is_some_and(|due| due <= self.network.now), "{id} at {due:?}");
-                }
-                Event::Closed(reason) => {
-                    // A request that the ERROR names is rejected, not unconfirmed.
-                    if let CloseReason::Error { receipt: Some(id), .. } = &reason {
-                        assert!(self.pending.remove(id).is_some(), "{id}");
-                    }
-                    let shown = format!("{reason} {reason:?}");
-                    assert!(self.input_has_passcode || !shown.contains(PASSCODE), "{shown}");
-                    self.is_closed = true;
-                }
-                Event::Connected(connected) => self.check_connected(&connected),
-                Event::UnknownReceipt(id) => self.check_receipt_headers(&id),
-            }
+            self.handle(event);
         }
         self.check_getters();
         self.request(choices);
@@ -174,15 +158,69 @@ impl App {
         assert!(!format!("{:?}", self.client).contains(PASSCODE));
     }
 
-    fn check_connected(&self, connected: &Connected) {
-        assert!(self.versions.contains(connected.version()));
-        let has_body = !connected.body().is_empty();
-        let is_deviation = connected.deviations().any(|found| found == Deviation::ConnectedBody);
-        assert_eq!(is_deviation, has_body && connected.version() > Version::V1_0);
-        assert!(self.strictness == Strictness::Lenient || !is_deviation);
-        assert!(connected.as_frame().body().is_empty());
-        assert!(!has_body || connected.header("content-length").is_none());
-        assert!(connected.headers().into_iter().eq(connected.headers().iter()));
+    fn handle(&mut self, event: Event) {
+        match event {
+            Event::Connected(connected) => {
+                self.settings.check_connected(&connected);
+                assert_eq!(connected.heart_beat(), self.client.heart_beat());
+                self.subscriptions.connected(&connected);
+                self.discard_stale();
+            }
+            Event::Message(message) => {
+                self.settings.check_message(&message, self.client.version().unwrap());
+                self.subscriptions.check_message(&message);
+                if let Some(token) = message.token() {
+                    assert_eq!(token.to_compact(), token);
+                    self.tokens.push(token);
+                }
+            }
+            Event::Receipt(id) => {
+                self.answered(id);
+                self.check_receipt_headers(&id.to_string());
+            }
+            Event::ReceiptOverdue(id) => {
+                let due = self.pending.insert(id, None).flatten();
+                assert!(due.is_some_and(|due| due <= self.network.now), "{id} at {due:?}");
+            }
+            Event::UnknownReceipt(id) => self.check_receipt_headers(&id),
+            Event::Closed(reason) => self.closed(&reason),
+        }
+    }
+
+    fn answered(&mut self, id: ReceiptId) {
+        assert!(self.pending.remove(&id).is_some(), "{id}");
+        self.subscriptions.answered(id);
+    }
+
+    fn closed(&mut self, reason: &CloseReason) {
+        match reason {
+            // A request that the ERROR names is rejected, not unconfirmed.
+            CloseReason::Error { receipt: Some(id), .. } => self.answered(*id),
+            CloseReason::Protocol(error) => self.settings.check_violation(error),
+            _ => {}
+        }
+        while let Some(notice) = self.client.poll_notice() {
+            self.subscriptions.check_notice(&notice, reason);
+        }
+        let shown = format!("{} {reason:?}", log_line(reason));
+        assert!(self.input_has_passcode || !shown.contains(PASSCODE), "{shown}");
+        self.is_closed = true;
+    }
+
+    /// Checks that the new session refuses the tokens and transactions of earlier ones.
+    fn discard_stale(&mut self) {
+        let mut results = Vec::new();
+        for token in self.tokens.drain(..) {
+            results.push(self.client.ack(&token));
+        }
+        for transaction in self.transactions.drain(..) {
+            results.push(self.client.send(&SendRequest::new("/queue/b").transaction(&transaction)));
+        }
+        for result in results {
+            let error = result.unwrap_err();
+            // A write may have failed already.
+            assert!(error == UsageError::Stale.into() || error == RequestError::Ended, "{error}");
+        }
     }
 
     /// Checks that the headers belong to the RECEIPT that was just reported, not to an earlier one.

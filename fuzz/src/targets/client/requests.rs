@@ -6,11 +6,13 @@ use stomp_proto::client::{
     AckMode, AckRequest, BeginTransaction, DisconnectRequest, EndTransaction, ReceiptId,
     SendRequest, SubscribeRequest, Transaction, UnsubscribeRequest,
 };
-use stomp_proto::{Client, Command, Frame, RequestError};
+use stomp_proto::{Client, Command, Frame, RequestError, UsageError};
 use stomp_test::choices::Choices;
 
-use super::super::rules::choose_timing;
-use super::{App, RECEIPT_TIMEOUT};
+use super::super::rules::{check_refusal, choose_timing};
+use super::App;
+use super::settings::RECEIPT_TIMEOUT;
+use super::subscriptions::Subscription;
 
 /// The bound that `Client::poll_notice` documents.
 const MAX_NOTICES: usize = 64;
@@ -21,26 +23,10 @@ const HEADERS: [(&str, &str); 5] =
 impl App {
     /// Makes one request, which the client may refuse.
     pub(super) fn request(&mut self, choices: &mut Choices<'_>) {
-        let modes = [AckMode::Auto, AckMode::Client, AckMode::ClientIndividual];
         let due = Some(self.network.now + RECEIPT_TIMEOUT);
         match choices.below(11) {
-            0 | 1 => {
-                let id = choices.below(3).to_string();
-                let request = SubscribeRequest::new("/queue/a")
-                    .id(&id)
-                    .ack_mode(choices.pick(&modes))
-                    .header("browser", choices.pick(&["false", "true"]));
-                self.subscriptions.extend(self.client.subscribe(&request));
-            }
-            2 if !self.subscriptions.is_empty() => {
-                let subscription =
-                    self.subscriptions.swap_remove(choices.below(self.subscriptions.len()));
-                let receipt = self.client.next_receipt();
-                let request = UnsubscribeRequest::new(subscription).receipt(receipt);
-                if self.client.unsubscribe(request).is_ok() {
-                    self.pending.insert(receipt, due);
-                }
-            }
+            0 | 1 => self.subscribe(choices),
+            2 if !self.handles.is_empty() => self.unsubscribe(choices),
             3 => {
                 let receipt = self.client.next_receipt();
                 let request =
@@ -81,6 +67,34 @@ impl App {
             }
             10 => self.make_rare_call(choices),
             _ => {}
+        }
+    }
+
+    fn subscribe(&mut self, choices: &mut Choices<'_>) {
+        let id = choices.below(3).to_string();
+        let mode = choices.pick(&[AckMode::Auto, AckMode::Client, AckMode::ClientIndividual]);
+        let mut header = ("browser", choices.pick(&["false", "true"]));
+        if self.settings.subscribes_with_cr && id == "2" {
+            header = ("a", "b\r");
+        }
+        let request =
+            SubscribeRequest::new("/queue/a").id(&id).ack_mode(mode).header(header.0, header.1);
+        if let Ok(handle) = self.client.subscribe(&request) {
+            self.handles.push(handle);
+            self.subscriptions.add(handle, Subscription { id: id.clone(), mode, header });
+        }
+    }
+
+    fn unsubscribe(&mut self, choices: &mut Choices<'_>) {
+        let handle = self.handles.swap_remove(choices.below(self.handles.len()));
+        let is_known = self.subscriptions.can_unsubscribe(handle);
+        let accepted = self.request_with_receipt(|client, receipt| {
+            let result = client.unsubscribe(UnsubscribeRequest::new(handle).receipt(receipt));
+            assert!(!is_known || result != Err(UsageError::UnknownSubscription.into()));
+            result.map(|()| receipt)
+        });
+        if let Some(receipt) = accepted {
+            self.subscriptions.unsubscribed(handle, receipt);
         }
     }
 
@@ -144,12 +158,14 @@ impl App {
         let had_capacity = self.client.has_room();
         let result = request(&mut self.client, receipt);
         assert_eq!(self.client.outbox().len() > before, result.is_ok());
-        match result {
+        match &result {
             Ok(_) => {
                 self.pending.insert(receipt, Some(self.network.now + RECEIPT_TIMEOUT));
             }
-            Err(RequestError::Full(_)) => assert!(!had_capacity),
-            Err(_) => {}
+            Err(error) => {
+                assert!(!had_capacity || !matches!(error, RequestError::Full(_)));
+                check_refusal(error);
+            }
         }
         result.ok()
     }

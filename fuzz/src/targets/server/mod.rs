@@ -1,37 +1,65 @@
 //! Feeds any bytes to a server with a scripted application and an unreliable driver. The highest common
 //! version is negotiated, each delivery is settled once, the output is valid, and `Closed` comes last.
 
+mod handshake;
+
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use stomp_proto::codec::Limits;
 use stomp_proto::server::{
-    ConnectFrame, ConnectResponse, Delivery, DeliveryBuilder, Dialect, ErrorResponse, Event,
-    Responder, ServerConfig, SubscriptionId, TransactionOperation, UnackedDelivery,
+    ConnectEscapes, ConnectFrame, ConnectResponder, ConnectResponse, Delivery, DeliveryBuilder,
+    Dialect, ErrorResponse, Event, FrameEnd, Responder, ServerConfig, SubscriptionId,
+    TransactionOperation, UnackedDelivery,
 };
-use stomp_proto::{HeartBeat, Server, Version, VersionSet};
+use stomp_proto::{
+    AckMode, CloseReason, Command, Frame, HeartBeat, ProtocolError, Server, Version, VersionSet,
+};
 use stomp_test::With;
 use stomp_test::choices::Choices;
 
 use super::network::Network;
+use super::rules::{bits, check_refusal, is_representable, log_line};
+use handshake::{USER_NAME, check_credentials, check_reply, highest_common};
+
+/// The `message-id` of a delivery, or `None` to generate one. These ids are in the dictionary, and
+/// the last collides with a generated one.
+const MESSAGE_IDS: [Option<&str>; 4] = [None, None, Some("1"), Some("2-1")];
+/// The same for the `ack` header.
+const ACK_IDS: [Option<&str>; 4] = [None, None, Some("0"), Some("a2-1")];
 
 /// Checks one input, and panics if it finds a fault.
 pub fn run(input: &[u8]) {
+    let Some((switches, input)) = input.split_first() else { return };
     let Some((mut choices, bytes)) = Choices::and_data(input) else { return };
-    let dialect = choices.pick(&[Dialect::LENIENT, Dialect::SPEC, Dialect::KUBEMQ]);
+    let [unescapes, adds_eol, has_prefix, has_subprotocol] = bits(*switches);
+    let mut dialect = choices.pick(&[Dialect::LENIENT, Dialect::SPEC, Dialect::KUBEMQ]);
+    if unescapes {
+        dialect.connect_escapes = ConnectEscapes::Unescape;
+    }
     let limits = if choices.below(2) == 1 { small_limits() } else { Limits::SERVER };
     // The start of a frame that was polled already does not count as waiting input.
     let max_inbox = limits.max_inbox_len + limits.max_head_len + limits.max_body_len;
     let versions = choices.pick(&[&Version::ALL[..], &Version::ALL[..2], &Version::ALL[1..]]);
-    let versions = VersionSet::of(versions);
+    let mut versions = VersionSet::of(versions);
     let mut config = ServerConfig::new().versions(versions).dialect(dialect).limits(limits);
     if choices.flip() {
         config = config.ignore_blank_body();
     }
+    if has_prefix {
+        config = config.message_id_prefix("p:");
+    }
+    if has_subprotocol {
+        config = config.subprotocol(Version::V1_1);
+        versions = Version::V1_1.into();
+    }
+    let frame_end = if adds_eol { FrameEnd::NulAndEol } else { FrameEnd::Nul };
     let mut broker = Broker {
-        server: Server::new(config, Duration::ZERO),
+        server: Server::new(config.frame_end(frame_end), Duration::ZERO),
         versions,
-        network: Network::default(),
+        connect_escapes: dialect.connect_escapes,
+        network: Network::new(frame_end, Duration::ZERO),
+        login: None,
         pending: Vec::new(),
         subscriptions: Vec::new(),
         unsettled: BTreeSet::new(),
@@ -60,6 +88,20 @@ pub fn run(input: &[u8]) {
     broker.turn(&mut choices);
     assert!(broker.is_closed && broker.network.driver.is_finished());
     assert!(broker.unsettled.is_empty(), "{:?} were never settled", broker.unsettled);
+    if let (Some(reply), Some(login)) = (broker.network.frames.first(), &broker.login) {
+        check_reply(reply, login);
+    }
+    check_message_ids(&broker.network.frames, if has_prefix { "p%3A" } else { "" });
+}
+
+/// Checks that each `message-id` is the application's, or else the prefix and a number.
+fn check_message_ids(frames: &[Frame], prefix: &str) {
+    for message in frames.iter().filter(|frame| frame.command() == Command::Message) {
+        let id = message.header("message-id").unwrap();
+        let is_number = |text: &str| text.split('-').all(|part| part.parse::<u64>().is_ok());
+        let is_generated = id.strip_prefix(prefix).is_some_and(is_number);
+        assert!(is_generated || MESSAGE_IDS.contains(&Some(&id)), "{id}");
+    }
 }
 
 fn small_limits() -> Limits {
@@ -76,20 +118,13 @@ fn small_limits() -> Limits {
     }
 }
 
-/// Negotiates the version as STOMP 1.2, "Protocol Negotiation", describes.
-fn highest_common(connect: &ConnectFrame, supported: VersionSet) -> Option<Version> {
-    let list = connect.header("accept-version").unwrap_or_default();
-    let mut offered: Vec<_> = list.split(',').map(|item| item.trim_matches([' ', '\t'])).collect();
-    if offered.iter().all(|item| item.is_empty()) {
-        offered = vec!["1.0"];
-    }
-    supported.iter().filter(|version| offered.contains(&version.as_str())).max()
-}
-
 struct Broker {
     server: Server<Duration, u64>,
     versions: VersionSet,
+    connect_escapes: ConnectEscapes,
     network: Network,
+    /// The login, once the application has repeated it in its reply to CONNECT.
+    login: Option<String>,
     pending: Vec<Responder>,
     subscriptions: Vec<SubscriptionId>,
     /// The values of the deliveries that are not settled yet.
@@ -113,17 +148,11 @@ impl Broker {
 
     fn handle(&mut self, choices: &mut Choices<'_>, event: Event<u64>) {
         match event {
-            Event::Connect { frame, responder } => {
-                assert_eq!(Some(frame.version()), highest_common(&frame, self.versions));
-                let heart_beat = HeartBeat { outgoing: 1000, incoming: 1000 };
-                let accept = ConnectResponse::new("session-1").heart_beat(heart_beat);
-                if choices.below(8) == 7 {
-                    self.server.fail(responder, &ErrorResponse::new("no"));
-                } else {
-                    self.server.accept(responder, &accept).unwrap();
-                }
-            }
+            Event::Connect { frame, responder } => self.connect(choices, &frame, responder),
             Event::Subscribe { frame, responder } => {
+                assert_eq!(Some(frame.destination()), frame.header("destination"));
+                let mode = frame.header("ack").map_or(AckMode::Auto, |mode| mode.parse().unwrap());
+                assert_eq!(frame.ack_mode(), mode);
                 self.subscriptions.push(frame.subscription());
                 self.answer(choices, responder);
             }
@@ -149,13 +178,50 @@ impl Broker {
                 }
                 self.answer(choices, responder);
             }
-            Event::Send { responder, .. } | Event::Disconnect { responder, .. } => {
+            Event::Send { frame, responder } => {
+                assert_eq!(Some(frame.destination()), frame.header("destination"));
+                assert_eq!(responder.wants_receipt(), frame.header("receipt").is_some());
                 self.answer(choices, responder);
             }
-            Event::Closed { open, .. } => {
+            Event::Disconnect { responder, .. } => self.answer(choices, responder),
+            Event::Closed { open, reason } => {
+                self.check_reason(&reason);
                 self.settle(open);
                 self.is_closed = true;
             }
+        }
+    }
+
+    fn connect(
+        &mut self,
+        choices: &mut Choices<'_>,
+        frame: &ConnectFrame,
+        responder: ConnectResponder,
+    ) {
+        assert_eq!(Some(frame.version()), highest_common(frame, self.versions));
+        check_credentials(frame, self.connect_escapes);
+        let login = self.login.insert(frame.login().unwrap_or_default().into()).as_str();
+        let error = ErrorResponse::new(login).explanation(login).header(USER_NAME, login);
+        if choices.one_in(8) {
+            self.server.fail(responder, &error);
+            return;
+        }
+        let response = ConnectResponse::new("session-1")
+            .server("broker")
+            .heart_beat(HeartBeat { outgoing: 1000, incoming: 1000 })
+            .header(USER_NAME, login);
+        let result = self.server.accept(responder, &response);
+        let is_valid = is_representable(Command::Connected, frame.version(), USER_NAME, login);
+        assert_eq!(result.is_ok(), is_valid, "{login:?}");
+        if let Err(refused) = result {
+            self.server.fail(refused.value, &error);
+        }
+    }
+
+    fn check_reason(&self, reason: &CloseReason) {
+        let text = log_line(reason);
+        if let CloseReason::Protocol(ProtocolError::NoCommonVersion { offered, .. }) = reason {
+            assert!(offered.intersection(self.versions).is_empty(), "{text}");
         }
     }
 
@@ -163,9 +229,8 @@ impl Broker {
     fn act_unprompted(&mut self, choices: &mut Choices<'_>) {
         if !self.subscriptions.is_empty() && choices.below(3) > 0 {
             let subscription = choices.pick(&self.subscriptions);
-            // These ids are in the dictionary, and two of them collide with generated ones.
-            let message_id = choices.pick(&[None, None, Some("1"), Some("2-1")]);
-            let ack_id = choices.pick(&[None, None, Some("0"), Some("a2-1")]);
+            let message_id = choices.pick(&MESSAGE_IDS);
+            let ack_id = choices.pick(&ACK_IDS);
             let delivery = Delivery::builder("/queue/a")
                 .with(message_id, DeliveryBuilder::message_id)
                 .with(ack_id, DeliveryBuilder::ack_id)
@@ -178,7 +243,10 @@ impl Broker {
             match result {
                 Ok(delivered) if delivered.settled.is_some() => {}
                 Ok(_) => assert!(self.unsettled.insert(self.delivered)),
-                Err(refused) => assert_eq!(refused.value, self.delivered),
+                Err(refused) => {
+                    assert_eq!(refused.value, self.delivered);
+                    check_refusal(&refused.error);
+                }
             }
         }
         if !self.pending.is_empty() && choices.below(2) == 1 {
