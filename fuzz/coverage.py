@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Replays the committed inputs with coverage, and counts the calls of each public method of `Client` and `Server`.
+"""Replays the committed inputs, and prints their line coverage and the calls of each method of `Client` and `Server`.
 
-Fails if a method is never called. Needs the llvm-profdata and llvm-cov of the LLVM version that `rustc -vV`
-prints. The variables LLVM_PROFDATA and LLVM_COV override their names.
+Fails if a public method is never called. Needs the llvm-profdata and llvm-cov of the LLVM version that
+`rustc -vV` prints. The variables LLVM_PROFDATA and LLVM_COV override their names.
 """
 
 import json
@@ -17,6 +17,8 @@ from tempfile import TemporaryDirectory
 
 ROOT = Path(__file__).resolve().parent.parent
 OUTPUT = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / "corpus-coverage"
+# The modules of the codec and the state machines.
+CORE = {"frame", "version", "codec", "session", "client", "server"}
 # The inherent methods of a session, and its implementation of `Session`.
 IMPL = re.compile(r"impl<.*> (?P<trait>Session for )?(?P<type>Client|Server)<")
 METHOD = re.compile(r"    (?P<public>pub )?(const )?fn (?P<name>\w+)")
@@ -39,11 +41,25 @@ def main() -> None:
     calls = {name: counts.get(location, 0) for name, location in public_methods()}
     for name, count in sorted(calls.items()):
         print(f"{count:>9}  {name}")
-    reached = sum(count > 0 for count in counts.values())
-    print(f"\nThe inputs reach {reached} of {len(counts)} lines in src. See {OUTPUT / 'lines.txt'}")
+    print_coverage(counts)
+    print(f"\nThe count for each line is in {OUTPUT / 'lines.txt'}")
     missed = [name for name, count in calls.items() if count == 0]
     if missed:
         sys.exit(f"no input reaches {', '.join(missed)}")
+
+
+def print_coverage(counts: dict[tuple[Path, int], int]) -> None:
+    """Prints the share of the lines that were executed, for each top-level module and in total."""
+    modules: dict[str, list[int]] = {}
+    for (file, _), count in counts.items():
+        modules.setdefault(file.relative_to(ROOT / "src").parts[0].removesuffix(".rs"), []).append(count)
+    rows = dict(sorted(modules.items()))
+    rows["the codec and the state machines"] = [count for name in CORE for count in modules[name]]
+    rows["the whole crate"] = list(counts.values())
+    print()
+    for name, lines in rows.items():
+        reached = sum(count > 0 for count in lines)
+        print(f"{100 * reached / len(lines):7.1f} %  {reached:>5} of {len(lines):>5} lines  {name}")
 
 
 def run(*command: str) -> str:
