@@ -158,7 +158,7 @@ def _code_of_docs(source: Path) -> str:
 
 def _pages_without_doc_tests(source: Path) -> set[Path]:
     """Returns the pages that rustdoc does not test. They print code of examples/programs, which is compiled there."""
-    pattern = r'#\[cfg\(not\(doctest\)\)\]\s*#\[doc = include_str!\("(.*?)"\)\]'
+    pattern = r'not\(doctest\)\)+\]\s*#\[doc = include_str!\("(.*?)"\)\]'
     return {file.parent / page for file in source.rglob("*.rs") for page in re.findall(pattern, file.read_text())}
 
 

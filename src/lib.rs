@@ -119,7 +119,6 @@ pub mod destination;
 pub mod driver;
 pub mod frame;
 // The guide contains only documentation.
-#[cfg(any(doc, doctest))]
 pub mod guide;
 pub mod server;
 mod session;

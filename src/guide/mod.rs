@@ -13,6 +13,7 @@
 //! | small devices without `std` | [`embedded`] |
 //! | an async client without `std`, for embassy | [`embassy`] |
 //! | handling errors | [`errors`] |
+//! | what real servers do that you would not expect | [`pitfalls`] |
 //! | testing your own code | [`testing`](crate::testing) |
 //!
 //! Each page can be read on its own. The `client`, `broker` and `embedded` pages pass bytes in and
@@ -20,43 +21,52 @@
 
 // The tests of examples/programs check that each page shows the programs that the tests run.
 
+#[cfg(any(doc, doctest))]
 #[doc = include_str!("client.md")]
 pub mod client {}
 
+#[cfg(any(doc, doctest))]
 #[doc = include_str!("broker.md")]
 pub mod broker {}
 
+#[cfg(any(doc, doctest))]
 #[doc = include_str!("embedded.md")]
 pub mod embedded {}
 
 // The programs of these pages need a peer and other crates, so they are not doc tests.
-#[cfg(not(doctest))]
+#[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("loops.md")]
 pub mod loops {}
 
-#[cfg(not(doctest))]
+#[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("websocket.md")]
 pub mod websocket {}
 
-#[cfg(not(doctest))]
+#[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("threads.md")]
 pub mod threads {}
 
-#[cfg(not(doctest))]
+#[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("store.md")]
 pub mod store {}
 
-#[cfg(not(doctest))]
+#[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("gateway.md")]
 pub mod gateway {}
 
-#[cfg(not(doctest))]
+#[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("embassy.md")]
 pub mod embassy {}
 
-#[cfg(not(doctest))]
+#[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("library.md")]
 pub mod library {}
 
+#[cfg(any(doc, doctest))]
 #[doc = include_str!("errors.md")]
 pub mod errors {}
+
+// stomp-tokio shows this page too, so it must exist when this crate is a dependency. For the same
+// reason it has no links to items.
+#[doc = include_str!("pitfalls.md")]
+pub mod pitfalls {}

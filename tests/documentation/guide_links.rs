@@ -35,6 +35,8 @@ fn a_missing_heading_or_page_is_reported() {
         (&tokio, "crate::guide#stop", Some(false)),
         (&tokio, "crate::guide::servers#spring", Some(true)),
         (&tokio, "crate::guide::servers#stopping", Some(false)),
+        (&tokio, "crate::guide::pitfalls#messages-are-lost", Some(true)),
+        (&tokio, "crate::guide::pitfalls#spring", Some(false)),
         (&tokio, "crate#a-worker", Some(true)),
         (&tokio, "crate#stopping", Some(false)),
         (&tokio, &format!("{PUBLISHED_GUIDE}library/#one-waker"), Some(true)),
@@ -46,6 +48,14 @@ fn a_missing_heading_or_page_is_reported() {
         (&core, "crate::Io#rules-for-drivers", None),
     ] {
         assert_eq!(check(package, link), expected, "{link}");
+    }
+}
+
+/// Both crates and a forge show this page, and no path to an item or a file is valid in all three.
+#[test]
+fn the_pitfalls_page_links_only_to_itself_and_the_web() {
+    for link in link_targets(&read("src/guide/pitfalls.md")) {
+        assert!(link.starts_with('#') || link.starts_with("https://"), "{link}");
     }
 }
 
@@ -89,7 +99,10 @@ fn page_of(package: &Path, path: &str) -> Option<PathBuf> {
     match segments[..] {
         // The front page of stomp-tokio is its README.
         ["crate"] if package.ends_with("tokio") => Some(package.join("README.md")),
-        ["stomp_proto", "guide", name] => Some(page(&root(), name)),
+        // stomp-tokio re-exports `pitfalls`.
+        ["stomp_proto", "guide", name] | [.., "guide", name @ "pitfalls"] => {
+            Some(page(&root(), name))
+        }
         [.., "guide"] => Some(page(package, "guide")),
         [.., "guide", name] => Some(page(package, name)),
         _ => None,

@@ -115,7 +115,7 @@ pub enum Error {
     },
     /// The connection was lost, and with it the message or transaction that the request refers to.
     ///
-    /// `subscribe` also returns it if RabbitMQ [keeps closing the WebSocket](crate::guide::servers#rabbitmq)
+    /// `subscribe` also returns it if RabbitMQ [keeps closing the WebSocket](crate::guide::pitfalls#a-websocket-closes-without-an-error)
     /// instead of answering.
     ConnectionLost,
     /// The receipt or reply did not arrive within the call's timeout.

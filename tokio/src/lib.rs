@@ -35,6 +35,9 @@ pub mod testing;
 pub mod guide {
     #[doc = include_str!("guide/servers.md")]
     pub mod servers {}
+
+    #[doc(inline)]
+    pub use stomp_proto::guide::pitfalls;
 }
 
 pub use address::{Address, AddressError};

@@ -246,7 +246,7 @@ fn name_of(text: &str) -> Option<&str> {
     path.rsplit(':').next().map(str::trim)
 }
 
-/// The files that are compiled; the guide is not.
+/// The source files, without the guide, which defines no types.
 fn source_files(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let compiled = entries.filter(|path| !path.ends_with("guide"));

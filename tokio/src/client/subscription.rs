@@ -53,11 +53,11 @@ pub struct Subscribe<'a> {
 /// * those of a subscription that ends while 16 transactions are open on `stomp-broker`, which
 ///   allows no more;
 /// * messages of a quorum queue whose `x-delivery-count` is above 0, to protect them from its
-///   [delivery limit](crate::guide#delivery-limits). On RabbitMQ 4.3 only a lost session raises
+///   [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). On RabbitMQ 4.3 only a lost session raises
 ///   that count. On 4.2 a NACK does too, so there a message is returned once, and a queue with a
 ///   limit of 1 deletes it unless its next delivery is acknowledged.
 ///
-/// To have nothing to return, [stop after a job](crate::guide#stopping-after-a-job).
+/// To have nothing to return, [stop after a job](crate::guide::servers#stopping-after-a-job).
 pub struct Subscription {
     messages: Arc<MessageQueue>,
     claim: Claim,
@@ -131,7 +131,7 @@ impl<'a> Subscribe<'a> {
     /// It is as convenient as [`AckMode::Auto`], but the broker keeps every message that you have
     /// not taken, and sends no more than the [`prefetch`](Self::prefetch), which defaults to 64
     /// here. So a slow reader, a lost connection or an early stop leaves the other messages in their
-    /// queue, up to its [delivery limit](crate::guide#delivery-limits). A crash still loses
+    /// queue, up to its [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). A crash still loses
     /// the message that you were processing.
     ///
     /// The connection's task writes the ACK. On a current-thread runtime it cannot run while you
