@@ -57,7 +57,8 @@
 //!
 //! The **[guide]** continues with [TLS, tokio and other runtimes](guide::loops),
 //! [WebSocket](guide::websocket), [clients](guide::client) and [brokers](guide::broker). To put the
-//! crate behind an API of your own, read [Inside your own library](guide::library).
+//! crate behind an API of your own, read [Inside your own library](guide::library). If a server does
+//! something unexpected, look up the symptom in [Pitfalls](guide::pitfalls).
 //!
 //! # Overview
 //!

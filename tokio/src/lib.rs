@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this replaces the README's link to the published docs.
+#![doc = "[servers' pitfalls]: crate::guide::pitfalls\n"]
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
