@@ -100,7 +100,8 @@ impl fmt::Debug for ConnectedBody {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ConnectionEvent {
-    /// A session started. The client restores its subscriptions in it.
+    /// A session started. The client restores its subscriptions in it, which are
+    /// [not active yet](crate::guide::pitfalls#updates-are-missed-after-a-reconnect).
     Connected {
         /// The address of the broker, without credentials.
         address: String,

@@ -113,7 +113,8 @@ impl<'a> Subscribe<'a> {
     /// Sets how messages are acknowledged. The default is [`AckMode::Auto`].
     ///
     /// In `auto` mode the broker forgets a message as it sends it, so everything in flight is lost
-    /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s. Prefer
+    /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s, and
+    /// [Spring](crate::guide::pitfalls#spring-disconnects-a-slow-subscriber) within seconds. Prefer
     /// [`ack_on_take`](Self::ack_on_take) unless you can afford that.
     ///
     /// RabbitMQ's `client` mode also settles the messages of the connection's other subscriptions.
