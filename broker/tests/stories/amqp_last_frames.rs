@@ -20,13 +20,16 @@ struct Row {
 }
 
 impl Row {
-    /// Returns the rows whose goal contains `goal`.
+    /// Returns the rows whose goal contains `goal`, and those that refer to one by its number.
     fn all(goal: &str) -> Vec<Self> {
         let table = MANUAL.lines().skip_while(|line| !line.starts_with("| goal |"));
         let mut rows = Vec::new();
-        for line in table.take_while(|line| line.starts_with('|')) {
+        let mut numbers = Vec::new();
+        for (number, line) in (1..).zip(table.skip(2).take_while(|line| line.starts_with('|'))) {
             let cells: Vec<_> = line.split('|').map(str::trim).collect();
-            if cells[1].contains(goal) {
+            let mut referred = cells[1].split([' ', ',']).filter_map(|word| word.parse().ok());
+            if cells[1].contains(goal) || referred.any(|other: u32| numbers.contains(&other)) {
+                numbers.push(number);
                 rows.push(Self { prefetch: cells[2], commands: cells[3].split(", ").collect() });
             }
         }

@@ -78,8 +78,8 @@ fn is_rabbitmq_session(session: &str) -> bool {
 }
 
 /// RabbitMQ's streams do not support NACK. Up to 4.2, its quorum queues count it against a delivery
-/// limit that the client cannot see, and that can be as low as 2. So a message gets at most one, and
-/// none if the queue has delivered it before.
+/// limit that the client cannot see, and that can be as low as 2. So a message gets none once its
+/// `x-delivery-count` is above 0.
 fn is_safe_to_nack(message: &Frame) -> bool {
     let is_first_delivery = message.header("x-delivery-count").is_none_or(|count| count == "0");
     is_first_delivery && message.header("x-stream-offset").is_none()
