@@ -85,7 +85,7 @@ impl FrameBuilder {
     ///
     /// A `content-length` that [`Frame::to_builder`] copied is updated, unless you have set or
     /// removed it since. This method never adds the header: the [encoder](crate::codec::encode)
-    /// does.
+    /// does, unless you pass it `ContentLength::Omit`.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
         if self.has_inherited_length {

@@ -119,6 +119,10 @@ impl<'a> Send<'a> {
     /// leave it out. The copy is persistent only if the original is, so set `persistent:true` when you
     /// send to a queue for failures.
     ///
+    /// The copy lacks what the server does not show over STOMP, such as RabbitMQ's `x-death`. RabbitMQ
+    /// [can refuse a copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes)
+    /// of an AMQP producer's message, or one for a queue that has arguments.
+    ///
     /// A message keeps its type on ActiveMQ: `content-length` is written if the original had it, even
     /// for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
     /// [`content_length`](Self::content_length) overrides that.
