@@ -51,6 +51,17 @@ pub(crate) const SEND: &[u8] = b"SEND\n\
     \n\
     {\"order\":4711,\"customer\":\"c-0815\",\"total\":29.9,\"currency\":\"EUR\"}\0";
 
+/// Returns [`SMALL`] with CRLF line endings.
+pub(crate) fn small_with_crlf() -> Vec<u8> {
+    String::from_utf8_lossy(SMALL).replace('\n', "\r\n").into_bytes()
+}
+
+/// Returns [`SEND`] with a `created` header, whose value is written as it is given.
+pub(crate) fn send_created_at(time: &str) -> Vec<u8> {
+    let lines = format!("created:{time}\nreceipt:");
+    String::from_utf8_lossy(SEND).replace("receipt:", &lines).into_bytes()
+}
+
 /// Decodes one of the frames above.
 pub(crate) fn decoded(bytes: &[u8]) -> Frame {
     let mut decoder = Decoder::with_version(DecoderConfig::default(), Version::V1_2);

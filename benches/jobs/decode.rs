@@ -21,6 +21,10 @@ pub(crate) fn jobs(runner: &mut impl Runner) {
     ] {
         runner.job(name, BATCH, || owned(SMALL.repeat(BATCH), read_len, ignore));
     }
+    runner.job("decode/crlf/owned", BATCH, || {
+        let frame = corpus::small_with_crlf();
+        owned(frame.repeat(BATCH), 4 * frame.len(), ignore)
+    });
     runner.job("decode/eol/owned", BATCH, || owned(b"\n".repeat(BATCH), 1, ignore));
     for (name, frame) in [("small", SMALL), ("escaped", ESCAPED)] {
         runner.job(&format!("decode/{name}/get-headers"), BATCH, || {
@@ -30,6 +34,9 @@ pub(crate) fn jobs(runner: &mut impl Runner) {
             owned(frame.repeat(BATCH), 4 * frame.len(), iterate_headers)
         });
     }
+    runner.job("decode/small/iterate-raw-names", BATCH, || {
+        owned(SMALL.repeat(BATCH), 4 * SMALL.len(), iterate_raw_names)
+    });
     for (name, frame) in [
         ("decode/large-counted", corpus::large_counted as fn() -> _),
         ("decode/large-to-nul", corpus::large_to_nul),
@@ -88,5 +95,11 @@ fn get_headers(sample: &[u8]) -> impl Fn(&Frame) {
 fn iterate_headers(frame: &Frame) {
     for header in frame.headers().iter() {
         black_box((&*header.name(), &*header.value()));
+    }
+}
+
+fn iterate_raw_names(frame: &Frame) {
+    for header in frame.headers() {
+        black_box(header.raw_name());
     }
 }

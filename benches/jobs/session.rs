@@ -16,7 +16,13 @@ use crate::sessions::{
 };
 
 pub(crate) fn jobs(runner: &mut impl Runner) {
-    runner.job("client/send", 1, send);
+    for (name, value) in [
+        ("client/send", "r-4711"),
+        ("client/send/url", "https://shop.example.com:8443/orders/4711"),
+        ("client/send/url-without-colons", "https_//shop.example.com_8443/orders/4711"),
+    ] {
+        runner.job(name, 1, || send(value));
+    }
     runner.job("client/confirm-one-of-1000", 1, || confirm_one(1000));
     runner.job("client/small/poll-event", BATCH, || receive(4 * SMALL.len()));
     runner.job("client/small/poll-event/one-a-read", BATCH, || receive(SMALL.len()));
@@ -24,7 +30,16 @@ pub(crate) fn jobs(runner: &mut impl Runner) {
         let (mut server, subscription) = subscribed(AckMode::Auto);
         move || deliver(&mut server, subscription, 1)
     });
-    runner.job("server/relay", 1, relay_one);
+    for (name, time) in [
+        ("server/relay", None),
+        ("server/relay/timestamp", Some(r"2026-03-14T09\c26\c53Z")),
+        ("server/relay/timestamp-unescaped", Some("2026-03-14T09:26:53Z")),
+        ("server/relay/timestamp-without-colons", Some("2026-03-14T09_26_53Z")),
+    ] {
+        runner.job(name, 1, || {
+            relay_one(time.map_or(corpus::SEND.to_vec(), corpus::send_created_at))
+        });
+    }
     runner.job("server/fan-out-1000", 1000, || fan_out(1000));
     for count in [1000, 100_000] {
         runner.job(&format!("server/settle-one-of-{count}"), 1, || settle_one(count));
@@ -38,13 +53,13 @@ pub(crate) fn jobs(runner: &mut impl Runner) {
     runner.job("session/beat-out", 1, send_heart_beat);
 }
 
-/// Builds and queues a SEND, and removes its 194 bytes from the outbox.
-fn send() -> impl FnMut() {
+/// Builds and queues a SEND, and removes it from the outbox.
+fn send(last_value: &'static str) -> impl FnMut() {
     let mut client = subscriber();
     let body = Bytes::copy_from_slice(corpus::BODY);
     let mut headers = corpus::HEADERS;
     // The session reserves `receipt`, so use another name of the same length.
-    headers[3].0 = "x-order";
+    headers[3] = ("x-order", last_value);
     move || {
         let [(_, destination), others @ ..] = black_box(&headers);
         let mut request = SendRequest::new(destination).body(body.clone());
@@ -94,12 +109,12 @@ fn receive(read_len: usize) -> impl FnMut() {
 }
 
 /// Receives a SEND on one session, and delivers it on another.
-fn relay_one() -> impl FnMut() {
+fn relay_one(send: Vec<u8>) -> impl FnMut() {
     let (mut from, _) = subscribed(AckMode::Auto);
     let (mut to, subscription) = subscribed(AckMode::Auto);
     let mut out = Vec::new();
     move || {
-        relay(&mut from, &mut to, subscription, black_box(corpus::SEND), &mut out);
+        relay(&mut from, &mut to, subscription, black_box(&send), &mut out);
         black_box(&out);
     }
 }
