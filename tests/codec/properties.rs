@@ -2,8 +2,8 @@
 
 use crate::prelude::*;
 use crate::streams::{
-    any_frames, built, can_carry, carried_frames, in_reads, mutated_streams, nasty_bytes,
-    read_sizes, setups, tight_limits, versions,
+    any_frames, built, can_carry, carried_frames, crlf_frames, in_reads, mutated_streams,
+    nasty_bytes, read_sizes, setups, tight_limits, versions,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -93,6 +93,12 @@ proptest! {
         prop_assert_eq!(&setup.decode(in_reads(&stream, &sizes)), &whole);
         prop_assert_eq!(&setup.scan(in_reads(&stream, &sizes)), &whole);
         prop_assert_eq!(setup.outcome(&stream), naive::decode(&stream, &setup));
+    }
+
+    /// The decoder skips the full check of a line whose only unusual byte is the CR of its CRLF.
+    #[test]
+    fn crlf_lines_decode_as_in_the_reference_decoder(setup in setups(), bytes in crlf_frames()) {
+        prop_assert_eq!(setup.outcome(&bytes), naive::decode(&bytes, &setup));
     }
 }
 

@@ -54,6 +54,20 @@ const FRAMING: &[&[u8]] = &[
     b"RECEIPT\n\n\0",
 ];
 
+/// Lines that end with CRLF, and need more than a name and a colon to be valid.
+const CRLF_LINES: &[&[u8]] = &[
+    b"content-length:2\r\n",
+    b"content-length:3\r\n",
+    b"content-length:\r\n",
+    b":v\r\n",
+    b"k\r\n",
+    b"k:a\rb\r\n",
+    b"k:v\r\r\n",
+    b"k:v\\\r\n",
+    b"k:\0\r\n",
+    b"k:\xff\r\n",
+];
+
 /// Valid and invalid endings of a head.
 const ENDS: &[&[u8]] = &[
     b"",
@@ -190,6 +204,17 @@ pub(crate) fn nasty_bytes() -> impl Strategy<Value = Vec<u8>> {
         .prop_map(|(command, lines, end)| [command, lines.concat(), end.to_vec()].concat());
     let part = prop_oneof![4 => frame, 1 => fragments(FRAMING, 0..3)];
     vec(part, 1..3).prop_map(|parts| parts.concat())
+}
+
+/// Frames in which most lines are valid and end with CRLF.
+pub(crate) fn crlf_frames() -> impl Strategy<Value = Vec<u8>> {
+    let valid = "[a-c]{1,14}:([a-c :]|\\\\c){0,12}\r\n".prop_map(String::into_bytes);
+    let line =
+        prop_oneof![6 => valid, 1 => header_lines(), 1 => select(CRLF_LINES).prop_map(Vec::from)];
+    let command = select(&[Command::Message, Command::Connect]);
+    (command, vec(line, 0..6)).prop_map(|(command, lines)| {
+        [format!("{command}\r\n").as_bytes(), &lines.concat(), b"\r\nab\0\r\n"].concat()
+    })
 }
 
 fn command_lines() -> impl Strategy<Value = Vec<u8>> {
