@@ -110,6 +110,16 @@ fn a_header_that_is_not_utf_8_is_malformed_and_stays_readable_raw() {
 }
 
 #[test]
+fn iteration_reads_valid_headers_beside_a_line_that_is_not_utf_8() {
+    let headers = [("caf\u{e9}", "\u{20ac}"), ("z", "")];
+    for version in ANY_VERSION {
+        let kept = frame_with_malformed(Command::Send, &headers, &[b"k:\xff"], b"");
+        let bytes = b"SEND\ncaf\xc3\xa9:\xe2\x82\xac\nk:\xff\nz:\n\n\0";
+        assert_eq!(decode_lenient(version, bytes), complete([kept]));
+    }
+}
+
+#[test]
 fn a_line_splits_at_its_first_colon() {
     for version in ANY_VERSION {
         for command in Command::ALL {

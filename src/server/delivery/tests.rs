@@ -2,7 +2,10 @@
 
 use alloc::string::String;
 
+use proptest::prelude::*;
+
 use super::*;
+use crate::codec::{Decoder, DecoderConfig, Item};
 
 /// Returns a version's encoded headers as text, and the number of omitted headers.
 fn tail(delivery: &Delivery, version: Version) -> (String, usize) {
@@ -113,4 +116,55 @@ fn only_owned_headers_are_ignored() {
     let expected = "destination:/q\nAck:9\nack :9\nreceipt-id:9\nid:9\ncontent-type:9\n\
                         message:9\npriority:9\n\n";
     assert_eq!(tail(&builder.build(), Version::V1_2), (expected.into(), 0));
+}
+
+/// Returns what [`HeadWriter`] writes for the headers, and the number that it rejects.
+fn written(headers: &[(String, String)], version: Version) -> (String, usize) {
+    let mut out = Vec::from("destination:/q\n");
+    let mut head = HeadWriter::resume(&mut out, Command::Message, version);
+    let mut dropped = 0;
+    for (name, value) in headers {
+        dropped += usize::from(head.header(name.as_bytes(), value.as_bytes()).is_err());
+    }
+    head.finish();
+    (String::from_utf8(out).unwrap(), dropped)
+}
+
+/// Headers of which many have colons and backslashes, and some cannot be represented.
+fn any_headers() -> impl Strategy<Value = Vec<(String, String)>> {
+    const ANY_TEXT: &str = "[k \t]?[cn\u{e9}]{0,18}[\0\n\r\t\u{b}:\\\\]?[cn]{0,18}";
+    let name = prop_oneof![4 => "[kcn]{1,3}", 1 => ANY_TEXT];
+    let value = prop_oneof![2 => "[cn:\\\\\u{e9}]{0,24}", 1 => ANY_TEXT];
+    proptest::collection::vec((name, value), 0..4)
+}
+
+proptest! {
+    /// A delivery decides without `HeadWriter::header` that a header fits every version.
+    #[test]
+    fn every_version_gets_what_the_head_writer_writes(headers in any_headers()) {
+        let mut builder = Delivery::builder("/q");
+        for (name, value) in &headers {
+            builder = builder.header(name, value);
+        }
+        let delivery = builder.build();
+        for version in Version::ALL {
+            prop_assert_eq!(tail(&delivery, version), written(&headers, version));
+        }
+    }
+
+    #[test]
+    fn a_relayed_frame_gets_what_the_head_writer_writes(headers in any_headers()) {
+        for sender in Version::ALL {
+            let mut decoder = Decoder::with_version(DecoderConfig::default(), sender);
+            decoder.push(alloc::format!("SEND\n{}\0", written(&headers, sender).0).as_bytes());
+            let Ok(Some(Item::Frame(send))) = decoder.next_item() else { panic!("no SEND") };
+            let received = send.headers().iter().skip(1);
+            let received: Vec<_> =
+                received.map(|header| (header.name().into(), header.value().into())).collect();
+            let delivery = Delivery::relay_frame(&send).build();
+            for version in Version::ALL {
+                prop_assert_eq!(tail(&delivery, version), written(&received, version));
+            }
+        }
+    }
 }

@@ -48,6 +48,7 @@ fn frames_and_headers_hide_credentials() {
         let frame = frame(command);
         assert_hidden(&frame);
         assert_hidden(frame.headers());
+        assert_hidden(frame.headers().into_iter());
         frame.headers().iter().for_each(|header| assert_hidden(header));
         let start = Frame::builder(command);
         assert_hidden(
