@@ -124,6 +124,14 @@ pub trait Channel: Send + 'static {
     /// After [`Submitted::UnderWay`], report the result as [`Notice::Done`] or [`Notice::Failed`].
     fn submit(&mut self, jobs: Vec<Job<'_, Self::Token>>) -> Submitted;
 
+    /// Submits the job of a SUBSCRIBE. The default implementation calls [`submit`](Self::submit).
+    ///
+    /// A client that `wants_receipt` can wait until the subscription is in place, and an ERROR can
+    /// name its request. Any other client expects the subscription to start at once.
+    fn subscribe(&mut self, job: Job<'_, Self::Token>, _wants_receipt: bool) -> Submitted {
+        self.submit(vec![job])
+    }
+
     /// Handles DISCONNECT. The client gets its RECEIPT when this completes, and no job follows.
     ///
     /// The default implementation waits for the pending jobs.

@@ -26,7 +26,8 @@ pub(super) fn failure(error: &PlanError) -> ErrorResponse {
             None => failure,
         },
         PlanError::LimitExceeded { kind: PlannerLimit::Queues, .. } => failure.explanation(
-            error.body() + "every /queue name that it has used counts (--max-session-queues)\n",
+            error.body()
+                + "each /queue name counts until the session ends (--max-session-queues)\n",
         ),
         _ => failure,
     }

@@ -154,7 +154,9 @@ impl<C: Channel> Bridge<C> {
                         self.register(frame.subscription(), tag.clone());
                     }
                 }
-                self.submit(server, vec![Job::Carry { plan, message: None }], responder);
+                let job = Job::Carry { plan, message: None };
+                let submitted = self.channel.subscribe(job, responder.wants_receipt());
+                self.answer(server, submitted, responder);
             }
             Err(error) => self.fail(server, responder, failure(&error)),
         }

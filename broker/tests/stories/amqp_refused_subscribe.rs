@@ -190,7 +190,8 @@ async fn stalled_send_before_a_subscribe_does_not_stop_later_requests() {
     let mut observer = connected(&broker).await;
     observer.request("SUBSCRIBE\nid:0\ndestination:/queue/b\nreceipt:r\n\n\0").await;
     // The test would time out if each of these added its own delay.
-    let subscribe = |id| format!("{SEND_TO_A}SUBSCRIBE\nid:{id}\ndestination:/queue/own\n\n\0");
+    let subscribe =
+        |id| format!("{SEND_TO_A}SUBSCRIBE\nid:{id}\ndestination:/queue/own\nreceipt:s\n\n\0");
     let subscribes: String = (1..=20).map(subscribe).collect();
 
     rabbitmqctl(STALL).await;
@@ -204,7 +205,39 @@ async fn stalled_send_before_a_subscribe_does_not_stop_later_requests() {
 
     assert_eq!(commands(&during_stall.unwrap()), ["MESSAGE"; 2]);
     let frames = worker.receive_to_end().await;
-    assert_eq!(receipt_ids(&frames), [&["a"; 20][..], &["b", "d"]].concat(), "{frames:?}");
+    assert_eq!(
+        receipt_ids(&frames),
+        [["a", "s"].repeat(20), vec!["b", "d"]].concat(),
+        "{frames:?}"
+    );
+}
+
+/// Its client cannot tell when it starts, so a delay would lose a topic's messages unnoticed.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn subscribe_without_a_receipt_does_not_wait_for_a_stalled_send() {
+    let broker = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
+    declare(&[("x-queue-type", text("quorum"))]).await;
+    let mut first = quorum_sender(&broker).await;
+    let mut second = quorum_sender(&broker).await;
+    let mut observer = connected(&broker).await;
+    observer.request("SUBSCRIBE\nid:0\ndestination:/queue/b\nreceipt:r\n\n\0").await;
+    let without_receipt = "SUBSCRIBE\nid:1\ndestination:/topic/news\n\n\0";
+    let report = |name| format!("SEND\ndestination:/queue/b\nname:{name}\n\n\0");
+
+    rabbitmqctl(STALL).await;
+    first.send(&[SEND_TO_A, SUBSCRIBE, &report("first")].concat()).await;
+    sleep(QUIET * 2).await;
+    second.send(&[SEND_TO_A, without_receipt, &report("second")].concat()).await;
+    let reports = timeout(Duration::from_secs(15), async {
+        [observer.receive().await, observer.receive().await]
+    })
+    .await;
+    rabbitmqctl(RESUME).await;
+
+    let reports = reports.unwrap();
+    let names = reports.each_ref().map(|report| header(report, "name"));
+    assert_eq!(names, [Some("second"), Some("first")]);
 }
 
 #[tokio::test]

@@ -54,8 +54,8 @@ const MAX_BYTES: usize = 1 << 20;
 /// How many times per consumer timeout the waiting messages are checked. A message is acknowledged
 /// by its second check.
 const CHECKS_PER_TIMEOUT: u32 = 4;
-/// How long a SUBSCRIBE waits for the confirms of earlier SENDs. Every later request waits with it,
-/// so without a limit one stalled queue would stop the ACKs and SENDs for all others.
+/// How long a SUBSCRIBE with a receipt waits for the confirms of earlier SENDs. Every later request
+/// waits with it, so without a limit one stalled queue would stop the ACKs and SENDs for all others.
 const MAX_SUBSCRIBE_DELAY: Duration = Duration::from_secs(2);
 
 impl Backend for Amqp {
@@ -157,32 +157,17 @@ impl Channel for AmqpChannel {
     }
 
     fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
-        let number = &mut self.last_number;
-        let steps = step::steps(jobs, || {
-            *number += 1;
-            *number
-        });
-        let mut steps = match steps {
-            Ok(steps) => steps,
-            Err(failure) => return Submitted::Failed(failure),
-        };
-        for step in &mut steps {
-            if let AmqpStep::Consume(Start { number, tag, mode, .. }) = step {
-                self.consumers.register(tag.clone(), *number, *mode);
-            } else if let AmqpStep::Cancel { tag, leftovers } = step {
-                *leftovers = self.consumers.end(tag);
-            } else if let AmqpStep::Settle { deliveries, .. } = step {
-                self.consumers.settle(deliveries);
-            }
-        }
-        let bytes = steps.iter().map(AmqpStep::bytes).sum();
-        if !step::is_subscribe(&steps) {
-            return self.start(TaskCommand::Perform(steps), bytes);
-        }
+        self.start_jobs(jobs, TaskCommand::Perform)
+    }
+
+    fn subscribe(&mut self, job: Job<'_, Token>, wants_receipt: bool) -> Submitted {
         // The delay counts from now, so that the delays of queued SUBSCRIBEs do not add up. It
         // leaves the later requests most of their timeout.
-        let start_by = Instant::now() + MAX_SUBSCRIBE_DELAY.min(self.request_timeout / 4);
-        self.start(TaskCommand::Subscribe { steps, start_by }, bytes)
+        let mut start_by = Instant::now();
+        if wants_receipt {
+            start_by += MAX_SUBSCRIBE_DELAY.min(self.request_timeout / 4);
+        }
+        self.start_jobs(vec![job], |steps| TaskCommand::Subscribe { steps, start_by })
     }
 
     fn leave(&mut self) -> Submitted {
@@ -262,6 +247,34 @@ impl AmqpChannel {
             // If the task has ended, so has the connection, and RabbitMQ has requeued everything.
             let _ = self.commands.send(TaskCommand::Settle(outcome, deliveries));
         }
+    }
+
+    /// Translates the jobs of a request into steps, and starts the `command` that executes them.
+    fn start_jobs(
+        &mut self,
+        jobs: Vec<Job<'_, Token>>,
+        command: impl FnOnce(Vec<AmqpStep>) -> TaskCommand,
+    ) -> Submitted {
+        let number = &mut self.last_number;
+        let steps = step::steps(jobs, || {
+            *number += 1;
+            *number
+        });
+        let mut steps = match steps {
+            Ok(steps) => steps,
+            Err(failure) => return Submitted::Failed(failure),
+        };
+        for step in &mut steps {
+            if let AmqpStep::Consume(Start { number, tag, mode, .. }) = step {
+                self.consumers.register(tag.clone(), *number, *mode);
+            } else if let AmqpStep::Cancel { tag, leftovers } = step {
+                *leftovers = self.consumers.end(tag);
+            } else if let AmqpStep::Settle { deliveries, .. } = step {
+                self.consumers.settle(deliveries);
+            }
+        }
+        let bytes = steps.iter().map(AmqpStep::bytes).sum();
+        self.start(command(steps), bytes)
     }
 
     fn start(&mut self, command: TaskCommand, bytes: usize) -> Submitted {

@@ -142,12 +142,6 @@ impl AmqpStep {
     }
 }
 
-/// Whether the steps are those of a SUBSCRIBE. A SEND can also start a consumer, for its replies.
-pub(super) fn is_subscribe(steps: &[AmqpStep]) -> bool {
-    steps.iter().any(|step| matches!(step, AmqpStep::Consume(_)))
-        && !steps.iter().any(|step| matches!(step, AmqpStep::Publish(_)))
-}
-
 /// Estimates the memory that a delivery holds, in bytes.
 pub(super) fn delivery_bytes(delivery: &Delivery) -> usize {
     delivery.data.len() + delivery.properties.headers().as_ref().map_or(0, table_bytes) + OVERHEAD
