@@ -20,7 +20,7 @@ type Server = stomp_proto::Server<Instant, Lease>;
 /// The most leases of a subscription. In `auto` mode this does not limit the messages in flight,
 /// because each lease ends without an ACK.
 const PREFETCH: usize = 10;
-/// Events are paused while this many changes wait for the store. Nothing else bounds them.
+/// Events are paused while this many requests wait for the store. Nothing else bounds them.
 const MAX_PENDING: usize = 100;
 
 #[tokio::main]
@@ -50,10 +50,16 @@ pub(crate) async fn serve(transport: impl Transport, store: Store) {
     let (result_sender, mut results) = unbounded_channel();
     let (leases, mut taken) = unbounded_channel();
     tokio::spawn(write_changes(store.clone(), change_receiver, result_sender));
-    let mut session =
-        Session { store, changes, leases, pending: VecDeque::new(), subscriptions: HashMap::new() };
+    let mut session = Session {
+        store,
+        changes,
+        leases,
+        pending: VecDeque::new(),
+        pending_requests: 0,
+        subscriptions: HashMap::new(),
+    };
     loop {
-        let is_paused = session.pending.len() >= MAX_PENDING;
+        let is_paused = session.pending_requests >= MAX_PENDING;
         tokio::select! {
             // Results are not work, which is polled only while the session is connected.
             Some(result) = results.recv() => session.answer(driver.session(), result),
@@ -78,6 +84,9 @@ struct Session {
     leases: UnboundedSender<Lease>,
     /// One entry for each change that has no result yet, oldest first.
     pending: VecDeque<Answer>,
+    /// How many of those are requests. The others are the removals of `auto` mode, which the prefetch
+    /// bounds. Counting them too would let busy subscriptions keep the events paused.
+    pending_requests: usize,
     /// Dropping a sender stops the subscription's taker.
     subscriptions: HashMap<SubscriptionId, oneshot::Sender<()>>,
 }
@@ -90,7 +99,7 @@ enum Answer {
 }
 
 impl Session {
-    /// Each request waits for its turn, even if it changes nothing, so receipts are in order.
+    /// Each event waits for its turn, even if it changes nothing, so their receipts are in order.
     /// DISCONNECT must come last: confirming it ends the session, and later answers are not sent.
     fn handle(&mut self, server: &mut Server, event: Event<Lease>) {
         let mut change = Change::default();
@@ -145,6 +154,7 @@ impl Session {
             Event::Disconnect { responder, .. } => Answer::Confirm(responder),
             Event::Closed { .. } => return,
         };
+        self.pending_requests += 1;
         self.submit(change, answer);
     }
 
@@ -156,6 +166,9 @@ impl Session {
 
     fn answer(&mut self, server: &mut Server, result: Result<(), &str>) {
         let answer = self.pending.pop_front().expect("each result has an entry");
+        if !matches!(answer, Answer::Nothing) {
+            self.pending_requests -= 1;
+        }
         match (answer, result) {
             (Answer::Confirm(responder), Ok(())) => server.confirm(responder),
             (Answer::Subscribe(responder, taker), Ok(())) => {

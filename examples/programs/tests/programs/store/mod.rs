@@ -125,6 +125,57 @@ async fn slow_store_slows_the_sender_down() {
     }
 }
 
+/// From 11 subscriptions on, their removals alone exceed the limit of pending requests.
+#[tokio::test(start_paused = true)]
+async fn busy_auto_subscriptions_do_not_keep_a_request_waiting() {
+    const BACKLOG: usize = 1000;
+    for subscriptions in [9, 11, 30] {
+        for request in [&send(BACKLOG, "receipt:last\n"), DISCONNECT] {
+            let store = filled(BACKLOG, DELAY).await;
+            let (mut client, _) = connect(&store, 0).await;
+            for id in 0..subscriptions {
+                let frame = format!("SUBSCRIBE\nid:{id}\ndestination:/q\n\n\0");
+                client.output.write_frame(&frame).await;
+            }
+            let mut frames = Vec::new();
+            for _ in 0..200 {
+                frames.push(next_frame(&mut client).await.unwrap());
+            }
+            client.output.write_frame(request).await;
+            frames.extend(read_all(&mut client).await);
+
+            let position = frames.iter().position(|frame| *frame == receipt("last")).unwrap();
+            // The request waits for at most one prefetch of each subscription. The pipe holds a few more.
+            let limit = 200 + 10 * subscriptions + 50;
+            assert!(position < limit, "{subscriptions} subscriptions: after {position} messages");
+            drop(client);
+            let mut all = numbers(&frames);
+            all.extend(drain(&store).await);
+            all.sort_unstable();
+            let sent = BACKLOG + usize::from(request != DISCONNECT);
+            assert_eq!(all, (0..sent).collect::<Vec<_>>());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_sender_does_not_keep_its_own_messages_waiting() {
+    let store = Store::new(1000, DELAY);
+    let (mut client, _) = connect(&store, 0).await;
+    client.output.write_frame(&subscribe("auto")).await;
+    let write = async {
+        for number in 0..1000 {
+            client.output.write_frame(&send(number, "")).await;
+        }
+    };
+    // The first prefetch is delivered before the pause, so wait for several.
+    let read = client.frames.by_ref().take(40).count();
+    tokio::select! {
+        () = write => panic!("deliveries waited until the sender was done"),
+        count = read => assert_eq!(count, 40),
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn full_store_refuses_a_send_and_the_later_requests() {
     let store = Store::new(2, DELAY);
