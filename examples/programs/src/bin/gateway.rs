@@ -1,17 +1,17 @@
 //! A gateway that relays each client to a broker, with back-pressure in both directions.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::error::Error;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::time::Duration;
 
 use stomp_proto::client::{self, AckRequest, AckToken, Message, SendRequest};
-use stomp_proto::client::{ReceiptId, SubscribeRequest, SubscriptionHandle};
+use stomp_proto::client::{ReceiptId, SubscribeRequest, SubscriptionHandle, UnsubscribeRequest};
 use stomp_proto::server::{self, ConnectResponse, Delivery, ErrorResponse};
-use stomp_proto::server::{Responder, SubscriptionId};
+use stomp_proto::server::{Responder, SubscriptionId, UnsubscribeFrame};
 use stomp_proto::{AckMode, ClientConfig, CloseReason, HeartBeat, Limits};
-use stomp_proto::{RequestError, ServerConfig};
+use stomp_proto::{RequestError, ServerConfig, UsageError};
 use stomp_tokio::transport::{ByteStream, Transport, configure_tcp};
 use stomp_tokio::{Activity, Driver};
 use tokio::net::{TcpListener, TcpStream};
@@ -199,7 +199,8 @@ async fn expiry(deadline: Option<Instant>) {
 struct Routes {
     receipts: HashMap<ReceiptId, Responder>,
     subscriptions: HashMap<SubscriptionHandle, SubscriptionId>,
-    has_auto_subscription: bool,
+    handles: HashMap<SubscriptionId, SubscriptionHandle>,
+    auto_subscriptions: HashSet<SubscriptionId>,
     disconnect: Option<Responder>,
     /// While DISCONNECT is held: the time at which it is sent anyway.
     held_until: Option<Instant>,
@@ -218,9 +219,15 @@ impl Routes {
             Request::Subscribe { frame, responder } if frame.ack_mode() != AckMode::Client => {
                 let handle = broker.subscribe(&SubscribeRequest::relay(frame.as_frame()))?;
                 self.subscriptions.insert(handle, frame.subscription());
-                self.has_auto_subscription |= frame.ack_mode() == AckMode::Auto;
+                self.handles.insert(frame.subscription(), handle);
+                if frame.ack_mode() == AckMode::Auto {
+                    self.auto_subscriptions.insert(frame.subscription());
+                }
                 // Messages can come before the broker's receipt, and need a confirmed subscription.
                 client.confirm(responder);
+            }
+            Request::Unsubscribe { frame, responder } => {
+                self.unsubscribe(broker, &frame, responder)?;
             }
             Request::Ack { mut deliveries, responder, .. } => {
                 let Some(token) = deliveries.pop().and_then(|delivery| delivery.value) else {
@@ -240,6 +247,32 @@ impl Routes {
             _ => return Err("not supported".into()),
         }
         Ok(())
+    }
+
+    /// Unacknowledged messages are not released, or a later ACK would be confirmed without the broker.
+    fn unsubscribe(
+        &mut self,
+        broker: &mut Client,
+        frame: &UnsubscribeFrame,
+        responder: Responder,
+    ) -> Result<()> {
+        let handle = self.handles.remove(&frame.subscription()).ok_or("unknown subscription")?;
+        self.subscriptions.remove(&handle);
+        self.auto_subscriptions.remove(&frame.subscription());
+
+        // A header such as `durable` changes what the broker does.
+        let headers: Vec<_> =
+            frame.headers().iter().map(|header| (header.name(), header.value())).collect();
+        let mut request = UnsubscribeRequest::new(handle);
+        for (name, value) in &headers {
+            if !matches!(name.as_ref(), "id" | "receipt" | "content-length") {
+                request = request.header(name, value);
+            }
+        }
+        if let Some(receipt) = self.receipt(broker, responder) {
+            request = request.receipt(receipt);
+        }
+        Ok(broker.unsubscribe(request)?)
     }
 
     /// If the client asked for a receipt, keeps its responder until the broker has sent one.
@@ -263,7 +296,7 @@ impl Routes {
     /// A broker may drop pending receipts and refusals at DISCONNECT, so it waits for them. With an
     /// `auto` subscription it does not, because each message that arrives meanwhile is lost.
     fn hold_or_send_disconnect(&mut self, broker: &mut Client) {
-        if self.receipts.is_empty() || self.has_auto_subscription {
+        if self.receipts.is_empty() || !self.auto_subscriptions.is_empty() {
             self.send_disconnect(broker);
         } else {
             self.held_until = Some(Instant::now() + RECEIPT_TIMEOUT);
@@ -289,12 +322,22 @@ impl Routes {
 
     fn deliver(&self, client: &mut Server, message: &Message) -> Result<()> {
         let id = message.subscription().and_then(|handle| self.subscriptions.get(&handle));
+        let Some(&id) = id else {
+            // Our subscriptions have numbers as ids, so such a message was in flight at UNSUBSCRIBE.
+            // Any other, such as a reply on a temporary queue, must not be dropped unnoticed.
+            let is_late =
+                message.header("subscription").is_some_and(|id| id.parse::<u64>().is_ok());
+            return if is_late { Ok(()) } else { Err("unknown subscription".into()) };
+        };
         let delivery = Delivery::relay_frame(message.as_frame()).build();
         let token = message.token().map(|token| token.to_compact());
-        let result = client.deliver(*id.ok_or("unknown subscription")?, &delivery, token);
+        let result = client.deliver(id, &delivery, token);
         match result.map_err(|refused| refused.error) {
-            // A client that is leaving takes no messages, but still waits for receipts.
-            Ok(_) | Err(RequestError::Ended) => Ok(()),
+            // The client is leaving or has unsubscribed, and may still wait for receipts.
+            Ok(_)
+            | Err(RequestError::Ended | RequestError::Usage(UsageError::UnknownSubscription)) => {
+                Ok(())
+            }
             Err(error) => Err(error.into()),
         }
     }

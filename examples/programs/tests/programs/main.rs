@@ -8,6 +8,7 @@ mod codec;
 mod endings;
 mod gateway;
 mod gateway_limits;
+mod gateway_unsubscribe;
 mod hello;
 mod library;
 mod listed;

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures_util::{SinkExt, StreamExt};
 use stomp_programs::library::{Ack, Command, Connection, Options, Reply};
 use stomp_test::peer::LIMIT;
+use stomp_test::process::Program;
 use stomp_tokio::Client;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -20,14 +21,14 @@ const BACKLOG: usize = 500;
 const BURST: usize = 100;
 
 #[expect(unused_imports, reason = "only the guide's `main` uses `Io`")]
-mod worker {
+pub(crate) mod worker {
     use std::io::{Read, Write};
     use std::net::TcpStream;
 
     include!("../../src/guide/worker.rs");
 
     /// Runs the worker until it has disconnected. Only the names of its queues are replaced.
-    pub(super) fn run(mut socket: TcpStream, orders: &str, answers: &str) {
+    pub(crate) fn run(mut socket: TcpStream, orders: &str, answers: &str) {
         let config = ClientConfig::new("/").login("guest").passcode("guest");
         let mut client = Client::new(config, Duration::ZERO).unwrap();
         let mut worker = Worker::default();
@@ -51,13 +52,26 @@ mod worker {
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn guide_worker_repeats_no_order() {
+    check_worker(&broker_address()).await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ"]
+async fn guide_worker_repeats_no_order_through_the_gateway() {
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
+    let gateway = Program::run(command.arg("127.0.0.1:0").arg(broker_address()));
+    check_worker(&gateway.line().replace("listening on ", "")).await;
+}
+
+async fn check_worker(address: &str) {
     let client = Client::connect(url().as_str()).await.unwrap();
     for round in 0..ROUNDS {
         let orders = declare(&client, "orders").await;
         let answers = declare(&client, "answers").await;
         let producer = Producer::start(&client, &orders).await;
         let queues = (orders.clone(), answers.clone());
-        spawn_blocking(move || worker::run(socket(), &queues.0, &queues.1)).await.unwrap();
+        let socket = socket(address);
+        spawn_blocking(move || worker::run(socket, &queues.0, &queues.1)).await.unwrap();
         let sent = producer.stop().await;
         let answered = count(&client, &answers).await;
         assert!(answered > 0, "round {round}");
@@ -80,7 +94,7 @@ async fn library_order_of_closing_repeats_no_message() {
 
 /// Acknowledges `BACKLOG` messages with the example library, and closes as its docs advise.
 async fn consume_backlog(queue: &str) {
-    let socket = socket();
+    let socket = socket(&broker_address());
     socket.set_nonblocking(true).unwrap();
     let socket = tokio::net::TcpStream::from_std(socket).unwrap();
     let options =
@@ -177,9 +191,11 @@ fn url() -> String {
     std::env::var("STOMP_RABBITMQ").expect("STOMP_RABBITMQ")
 }
 
-fn socket() -> TcpStream {
-    let url = url();
-    let address = url.split_once('@').unwrap().1.split('/').next().unwrap();
+fn broker_address() -> String {
+    url().split_once('@').unwrap().1.split('/').next().unwrap().to_owned()
+}
+
+fn socket(address: &str) -> TcpStream {
     let socket = TcpStream::connect(address).unwrap();
     socket.set_nodelay(true).unwrap();
     socket.set_read_timeout(Some(LIMIT)).unwrap();

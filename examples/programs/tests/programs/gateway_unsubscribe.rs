@@ -1,0 +1,191 @@
+//! UNSUBSCRIBE through the gateway. Most tests play both the client and the broker, frame by frame.
+
+use std::io::Write;
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use stomp_test::peer::{LIMIT, read_frame};
+use stomp_test::process::Program;
+use tokio::io::{DuplexStream, WriteHalf, duplex};
+use tokio::time::{sleep, timeout};
+
+use crate::endings::peers::{Connection, Output};
+use crate::gateway::{header, serve};
+use crate::quorum::worker;
+
+type Peer = Connection<WriteHalf<DuplexStream>>;
+
+const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:a\n\n\0";
+const DISCONNECT: &str = "DISCONNECT\nreceipt:last\n\n\0";
+const SEND: &str = "SEND\ndestination:/q\nreceipt:sent\n\n\0";
+/// Shorter than the time for which the gateway holds DISCONNECT.
+const PAUSE: Duration = Duration::from_millis(500);
+
+#[test]
+fn guide_worker_ends_with_a_confirmed_disconnect() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
+    let gateway =
+        Program::run(command.arg("127.0.0.1:0").arg(listener.local_addr().unwrap().to_string()));
+    let socket = TcpStream::connect(gateway.line().replace("listening on ", "")).unwrap();
+    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    let worker = std::thread::spawn(|| worker::run(socket, "/orders", "/answers"));
+
+    let (mut broker, _) = listener.accept().unwrap();
+    broker.set_read_timeout(Some(LIMIT)).unwrap();
+    for command in ["CONNECT", "SUBSCRIBE", "SEND", "ACK", "UNSUBSCRIBE", "DISCONNECT"] {
+        let frame = read_frame(&mut broker).unwrap();
+        assert_eq!(frame.lines().next(), Some(command));
+        let reply = match command {
+            "CONNECT" => "CONNECTED\nversion:1.2\n\n\0".to_owned(),
+            "SUBSCRIBE" => message(header(&frame, "id").unwrap(), "first"),
+            "UNSUBSCRIBE" => message(header(&frame, "id").unwrap(), "late"),
+            _ => receipt_for(&frame),
+        };
+        broker.write_all(reply.as_bytes()).unwrap();
+    }
+    worker.join().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn unsubscribe_keeps_its_headers_and_is_confirmed_only_after_the_broker() {
+    let (mut client, mut broker) = start().await;
+    let id = subscribe(&mut client, &mut broker, "a", "client-individual").await;
+    let frame = "UNSUBSCRIBE\nid:a\ndurable:true\ncontent-length:0\nreceipt:gone\n\n\0";
+    client.output.write_frame(frame).await;
+    let relayed = expect(&mut broker, "UNSUBSCRIBE").await;
+    assert_eq!(header(&relayed, "id"), Some(id.as_str()));
+    assert_eq!(header(&relayed, "durable"), Some("true"));
+    assert_eq!(next(&mut client).await, None);
+    broker.output.write_frame(&receipt_for(&relayed)).await;
+    expect(&mut client, "RECEIPT\nreceipt-id:gone\n").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_message_reaches_neither_another_subscription_nor_one_with_the_same_id() {
+    for mode in ["auto", "client-individual"] {
+        let (mut client, mut broker) = start().await;
+        let ended = subscribe(&mut client, &mut broker, "a", mode).await;
+        let other = subscribe(&mut client, &mut broker, "b", mode).await;
+        client.output.write_frame("UNSUBSCRIBE\nid:a\nreceipt:pending\n\n\0").await;
+        expect(&mut broker, "UNSUBSCRIBE").await;
+        let reused = subscribe(&mut client, &mut broker, "a", mode).await;
+
+        let messages = [message(&ended, "late"), message(&other, "b"), message(&reused, "a")];
+        broker.output.write_frame(&messages.concat()).await;
+        for id in ["b", "a"] {
+            let frame = expect(&mut client, "MESSAGE").await;
+            assert_eq!(header(&frame, "subscription"), Some(id), "{mode}");
+            assert_eq!(header(&frame, "name"), Some(id), "{mode}");
+        }
+        // An ACK would consume the late message.
+        assert_eq!(next(&mut broker).await, None, "{mode}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_is_dropped_while_unsubscribe_waits_for_a_broker_that_does_not_read() {
+    let (mut client, mut broker) = start().await;
+    let id = subscribe(&mut client, &mut broker, "a", "client-individual").await;
+    let large = format!("SEND\ndestination:/q\n\n{}\0", "x".repeat(2 << 20));
+    client.output.write_frame(&(large + UNSUBSCRIBE)).await;
+    sleep(PAUSE).await;
+    broker.output.write_frame(&message(&id, "late")).await;
+    assert_eq!(next(&mut client).await, None);
+    expect(&mut broker, "SEND").await;
+    expect(&mut broker, "UNSUBSCRIBE").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_for_a_subscription_that_never_existed_is_an_error() {
+    let (mut client, mut broker) = start().await;
+    subscribe(&mut client, &mut broker, "a", "auto").await;
+    client.output.write_frame(UNSUBSCRIBE).await;
+    expect(&mut broker, "UNSUBSCRIBE").await;
+    broker.output.write_frame(&message("/temp-queue/replies", "reply")).await;
+    expect(&mut client, "ERROR\nmessage:unknown subscription\n").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_after_unsubscribe_is_confirmed_only_if_the_broker_confirms_it() {
+    for is_confirmed in [true, false] {
+        let (mut client, mut broker) = start().await;
+        let id = subscribe(&mut client, &mut broker, "a", "client-individual").await;
+        broker.output.write_frame(&message(&id, "held")).await;
+        let held = expect(&mut client, "MESSAGE").await;
+        client.output.write_frame(UNSUBSCRIBE).await;
+        expect(&mut broker, "UNSUBSCRIBE").await;
+
+        let ack = format!("ACK\nid:{}\nreceipt:ack\n\n\0", header(&held, "ack").unwrap());
+        client.output.write_frame(&(ack + DISCONNECT)).await;
+        let relayed = expect(&mut broker, "ACK\nid:held\n").await;
+        if is_confirmed {
+            broker.output.write_frame(&receipt_for(&relayed)).await;
+            expect(&mut client, "RECEIPT\nreceipt-id:ack\n").await;
+        } else {
+            sleep(Duration::from_secs(3)).await;
+        }
+        let disconnect = expect(&mut broker, "DISCONNECT").await;
+        broker.output.write_frame(&receipt_for(&disconnect)).await;
+        let last = if is_confirmed { "RECEIPT\nreceipt-id:last\n" } else { "ERROR" };
+        expect(&mut client, last).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_waits_for_receipts_once_the_last_auto_subscription_has_ended() {
+    for (other_mode, is_held) in [("client-individual", true), ("auto", false)] {
+        let (mut client, mut broker) = start().await;
+        subscribe(&mut client, &mut broker, "a", "auto").await;
+        subscribe(&mut client, &mut broker, "b", other_mode).await;
+        client.output.write_frame(&[SEND, UNSUBSCRIBE, DISCONNECT].concat()).await;
+        let send = expect(&mut broker, "SEND").await;
+        expect(&mut broker, "UNSUBSCRIBE").await;
+        if is_held {
+            assert_eq!(next(&mut broker).await, None);
+            broker.output.write_frame(&receipt_for(&send)).await;
+        }
+        expect(&mut broker, "DISCONNECT").await;
+    }
+}
+
+/// Starts a gateway. Returns its client and its broker, both connected.
+async fn start() -> (Peer, Peer) {
+    let (client, near) = duplex(16 << 10);
+    let (far, broker) = duplex(16 << 10);
+    tokio::spawn(serve(near, far));
+    let mut client = Connection::bytes(client);
+    let mut broker = Connection::bytes(broker);
+    client.output.write_frame("CONNECT\naccept-version:1.2\nhost:h\n\n\0").await;
+    expect(&mut broker, "CONNECT").await;
+    broker.output.write_frame("CONNECTED\nversion:1.2\n\n\0").await;
+    expect(&mut client, "CONNECTED").await;
+    (client, broker)
+}
+
+/// Returns the id that the subscription has at the broker.
+async fn subscribe(client: &mut Peer, broker: &mut Peer, id: &str, mode: &str) -> String {
+    let frame = format!("SUBSCRIBE\nid:{id}\ndestination:/q\nack:{mode}\n\n\0");
+    client.output.write_frame(&frame).await;
+    header(&expect(broker, "SUBSCRIBE").await, "id").unwrap().to_owned()
+}
+
+async fn next(peer: &mut Peer) -> Option<String> {
+    timeout(PAUSE, peer.frames.next()).await.ok().map(|frame| frame.expect("the gateway closed"))
+}
+
+async fn expect(peer: &mut Peer, start: &str) -> String {
+    let frame = next(peer).await.expect(start);
+    assert!(frame.starts_with(start), "expected {start:?}, got {frame:?}");
+    frame
+}
+
+fn message(subscription: &str, name: &str) -> String {
+    let ids = format!("subscription:{subscription}\nmessage-id:{name}\nack:{name}");
+    format!("MESSAGE\n{ids}\ndestination:/q\nname:{name}\n\n\0")
+}
+
+fn receipt_for(frame: &str) -> String {
+    format!("RECEIPT\nreceipt-id:{}\n\n\0", header(frame, "receipt").expect(frame))
+}
