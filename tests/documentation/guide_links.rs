@@ -64,7 +64,7 @@ fn links_are_found_in_doc_comments_but_not_in_code() {
     let source = "//! [a](guide#a)\n    /// ```\n    /// f[0](x);\n    /// ```\n    /// [b]: guide#b\n\
                   // [c](guide#c)\nfn f() { g[0](y) }";
     let text = documentation(Path::new("lib.rs"), source);
-    assert_eq!(Vec::from_iter(link_targets(&text)), ["guide#a", "guide#b"]);
+    assert_eq!(link_targets(&text).collect::<Vec<_>>(), ["guide#a", "guide#b"]);
 }
 
 /// Returns the Markdown of a page, or of the doc comments of a source file.
