@@ -85,6 +85,11 @@ fn is_safe_to_nack(message: &Frame) -> bool {
     is_first_delivery && message.header("x-stream-offset").is_none()
 }
 
+/// Returns whether RabbitMQ uses the queue of a destination without declaring it.
+pub(crate) fn names_existing_queue(destination: &str) -> bool {
+    destination.starts_with("/amq/queue/")
+}
+
 /// The first segments of the destinations that Spring applications usually leave to their broker.
 const BROKER_PREFIXES: [&str; 8] =
     ["topic", "queue", "user", "exchange", "amq", "temp-queue", "reply-queue", "remote-temp-queue"];

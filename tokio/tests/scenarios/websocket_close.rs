@@ -26,6 +26,8 @@ enum Ending {
     Cut,
     /// An ERROR that reports an outage, and then `DIED`.
     Outage,
+    /// `DIED` after this many seconds.
+    DiedAfter(u64),
 }
 
 const DIED: Ending = Ending::Close(1000, "STOMP died");
@@ -34,6 +36,10 @@ async fn end(mut socket: Socket, ending: Ending) {
     let (code, reason) = match ending {
         Ending::Close(code, reason) => (code, reason),
         Ending::Cut => return,
+        Ending::DiedAfter(delay) => {
+            sleep(secs(delay)).await;
+            (1000, "STOMP died")
+        }
         Ending::Outage => {
             socket.send("ERROR\nmessage:shutting down\n\n\0".into()).await.unwrap();
             (1000, "STOMP died")
@@ -101,8 +107,9 @@ async fn only_a_normal_close_after_disconnect_leaves_last_error_unset() {
     }
 }
 
-/// Connects to a server that ends a session at each frame for `/denied`, once with each of
-/// `endings`, and accepts such frames from then on. Until then it confirms no frame for `/slow`.
+/// Connects to a server that ends a session at each frame for `/denied` or `/amq/queue/down`, once
+/// with each of `endings`, and accepts such frames from then on. Until then it confirms no frame for
+/// `/slow`.
 async fn connect(config: Config, server: &'static str, endings: Vec<Ending>) -> Client {
     let (config, mut peer) = Peer::attach(config.receipts(true));
     tokio::spawn(async move {
@@ -113,7 +120,7 @@ async fn connect(config: Config, server: &'static str, endings: Vec<Ending>) -> 
             while let Some(Ok(message)) = socket.next().await {
                 let frame = message.to_text().unwrap();
                 match (header(frame, "destination"), header(frame, "receipt"), ending) {
-                    (Some("/denied"), _, Some(ending)) => {
+                    (Some("/denied" | "/amq/queue/down"), _, Some(ending)) => {
                         end(socket, ending).await;
                         break;
                     }
@@ -136,10 +143,11 @@ async fn subscribe(client: &Client, destination: &str) -> Result<(), Error> {
 #[tokio::test(start_paused = true)]
 async fn subscribe_fails_when_rabbitmq_has_died_of_it_three_times() {
     let interrupted = vec![DIED, Ending::Cut, DIED, Ending::Cut, DIED];
-    for endings in [vec![DIED; 3], interrupted] {
+    for endings in [vec![DIED; 3], vec![Ending::DiedAfter(9); 3], interrupted] {
         let sessions = u64::try_from(endings.len()).unwrap() + 1;
         let client = connect(plain(), RABBITMQ, endings).await;
         let established = client.subscribe("/established").await.unwrap();
+        sleep(secs(60)).await;
         let results = tokio::join!(subscribe(&client, "/denied"), subscribe(&client, "/later"));
         assert_eq!(results, (Err(Error::ConnectionLost), Ok(())));
         sleep(secs(600)).await;
@@ -157,11 +165,18 @@ async fn subscribe_outlasts_every_other_ending() {
         (RABBITMQ, vec![Ending::Close(1000, ""); 20]),
         (RABBITMQ, vec![Ending::Close(1001, "STOMP died"); 20]),
         (RABBITMQ, vec![Ending::Outage; 20]),
+        (RABBITMQ, vec![Ending::DiedAfter(11); 20]),
         (ACTIVEMQ, vec![DIED; 20]),
     ] {
         let client = connect(plain(), server, endings.clone()).await;
         assert_eq!(subscribe(&client, "/denied").await, Ok(()), "{server}{endings:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscribe_to_an_existing_queue_outlasts_the_restart_of_its_node() {
+    let client = connect(plain(), RABBITMQ, vec![DIED; 20]).await;
+    assert_eq!(subscribe(&client, "/amq/queue/down").await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]

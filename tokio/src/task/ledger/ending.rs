@@ -7,7 +7,7 @@ use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 
 use super::{Entry, Ledger, Marks, PendingFrame, expected, expiry};
 use crate::error::CallError;
-use crate::profile::Peer;
+use crate::profile::{Peer, names_existing_queue};
 use crate::task::call::{Call, Key, Operation};
 use crate::task::outcome::{Ending, Pending, RequestKind, RequestOutcome, decide};
 use crate::task::sorted_queue::SortedQueue;
@@ -21,7 +21,8 @@ impl Ledger {
     /// Returns the calls that fail with the session. The other calls of the application are ready for
     /// the next one. Resubscribes are dropped, because the next session plans its own.
     ///
-    /// `has_crashed` is whether the server reported a [crash](Peer::is_crash) instead of an ERROR.
+    /// `has_crashed` is whether the server reported a [crash](Peer::is_crash) instead of an ERROR, soon
+    /// after a SUBSCRIBE.
     pub(in crate::task) fn end_session(
         &mut self,
         error: Option<&Frame>,
@@ -62,9 +63,7 @@ impl Ledger {
                     }
                 }
                 // A new `subscribe` has no timeout, so nothing else would end these reconnects.
-                let is_new_subscribe = matches!(entry.call.operation, Operation::Subscribe(_))
-                    && !entry.call.is_resubscribe();
-                if has_crashed && is_new_subscribe && oldest == Some(key) {
+                if has_crashed && oldest == Some(key) && can_be_denied(&entry.call) {
                     entry.crashes += 1;
                     if entry.crashes == MAX_CRASHES {
                         outcome = RequestOutcome::Unknown;
@@ -179,4 +178,11 @@ impl Ledger {
         }
         outcomes
     }
+}
+
+/// Returns whether a call is a new `subscribe` that can declare a queue. One that declares nothing
+/// crashes the session only while its queue's node is down.
+fn can_be_denied(call: &Call) -> bool {
+    let Operation::Subscribe(options) = &call.operation else { return false };
+    !call.is_resubscribe() && !names_existing_queue(&options.destination)
 }

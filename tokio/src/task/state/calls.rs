@@ -219,6 +219,9 @@ impl ClientState {
             }
             Ok(Queued::Pending(receipt)) => {
                 self.first_receipt.expect(now);
+                if matches!(call.operation, Operation::Subscribe(_)) {
+                    live.last_subscribe = Some(now);
+                }
                 Attempt::Pending(receipt, queued_len(protocol))
             }
             Err(CallError::Refused(RequestError::NotConnected | RequestError::Ended)) => {

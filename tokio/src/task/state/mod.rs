@@ -32,6 +32,10 @@ use crate::task::call::{Call, Operation};
 use crate::task::message_queue::{Reading, ReadyReader};
 use crate::task::signals::Signals;
 
+/// RabbitMQ denies a SUBSCRIBE at once. A cluster without a majority ends the session in the same way,
+/// but only after 30 s, and accepts the subscription once it has recovered.
+const MAX_DENIAL_DELAY: Duration = Duration::from_secs(10);
+
 /// A warning is logged if the client's first receipt takes longer than this.
 const FIRST_RECEIPT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -84,6 +88,8 @@ pub(super) struct Live {
     /// Whether `disconnect` has stopped waiting for pending receipts.
     abandons_receipts: bool,
     pub(super) is_disconnect_queued: bool,
+    /// When the latest SUBSCRIBE with a receipt was queued.
+    last_subscribe: Option<Instant>,
 }
 
 /// What a session has achieved, which decides whether the back-off starts again.
@@ -272,8 +278,10 @@ impl ClientState {
         self.signals.losses.fetch_add(self.ledger.has_unflushed().into(), Relaxed);
         self.old_handles = self.subscriptions.end_session();
         self.resubscribes.end_session();
-        let has_crashed =
-            frame.is_none() && close_text.is_some_and(|text| self.peer.is_crash(text));
+        let follows_subscribe = live.last_subscribe.is_some_and(|at| now - at <= MAX_DENIAL_DELAY);
+        let has_crashed = frame.is_none()
+            && follows_subscribe
+            && close_text.is_some_and(|text| self.peer.is_crash(text));
         let failed = self.ledger.end_session(
             frame,
             has_crashed,
