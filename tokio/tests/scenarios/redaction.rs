@@ -67,6 +67,41 @@ async fn other_words_are_replaced_if_they_have_the_rest_of_a_token_or_another_va
 }
 
 #[tokio::test(start_paused = true)]
+async fn other_secrets_of_the_request_are_replaced_next_to_a_token() {
+    let config = with_url("ws://a/sockets/a8F3kQ9z?pin=427&t=Ab12Cd34");
+    // The credentials are `alice:hunter2pw`.
+    let config = config.websocket_header("Authorization", "Basic YWxpY2U6aHVudGVyMnB3");
+    for (text, shown) in [
+        ("Ab12Cd34 has pin (427), not 4270", "<redacted> has pin <redacted> not 4270"),
+        ("Ab12Cd34 has no a8F3kQ9z in sockets", "<redacted> has no <redacted> in sockets"),
+        ("YWxpY2U6aHVudGVyMnB3 is alice with hunter2pw", "<redacted> is alice with <redacted>"),
+        ("error 427", "error 427"),
+    ] {
+        assert_shown(config.clone(), text, shown).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn body_without_a_type_shows_no_value_even_if_it_lacks_the_start_of_a_token() {
+    let config = with_url("ws://a?key=s3cr3t");
+    let config = config.websocket_header("Authorization", "Bearer q7/Zk+9xPw3Lr8TuVb2NcA==");
+    let config = config.websocket_header("Cookie", r#"sid="a8F3kQ9zLm2X""#);
+    let spring = r#"Can "Upgrade" only to "WebSocket"."#;
+    for (text, shown) in [
+        (r"bad q7\/Zk+9xPw3Lr8TuVb2NcA==", "bad <redacted>"),
+        ("bad t=q7%2FZk%2B9xPw3Lr8TuVb2NcA%3D%3D", "bad <redacted>"),
+        ("bad q7/Zk 9xPw3Lr8TuVb2NcA==", "bad <redacted> <redacted>"),
+        ("bad Lr8TuVb2NcA", "bad <redacted>"),
+        ("bad a8f3kq9zlm2x", "bad <redacted>"),
+        ("bad s3cr3t", "bad <redacted>"),
+        (spring, spring),
+    ] {
+        let error = error_after(config.clone(), &format!("HTTP/1.1 400 No\r\n\r\n{text}\n")).await;
+        assert!(error.contains(&format!("Request: {shown:?}; ")), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn short_value_counts_only_if_no_letter_or_digit_touches_it() {
     for (value, word, is_hidden) in [
         ("en", "token", false),

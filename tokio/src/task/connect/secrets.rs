@@ -3,6 +3,7 @@
 use core::iter::successors;
 use std::collections::BTreeSet;
 
+use data_encoding::BASE64;
 use percent_encoding::{percent_decode, percent_decode_str};
 use stomp_proto::Version;
 
@@ -34,7 +35,8 @@ pub(super) struct Secrets {
     values: Vec<Vec<u8>>,
     /// Like `values`, for those that count only where no letter or digit touches them.
     short_values: Vec<Vec<u8>>,
-    /// Every value in the query or in a header, in its [compact] form.
+    /// Every value in the query or in a header, and what else may be secret there or in the path, in
+    /// its [compact] form.
     all_values: Vec<Vec<u8>>,
 }
 
@@ -52,6 +54,9 @@ impl Secrets {
             secrets.add_tokens(&percent_decode_str(query).decode_utf8_lossy());
             secrets.all_values.extend(query.split('&').map(without_name).map(compact));
         }
+        let [_, path] = around_host(url.split_once('?').map_or(url, |(start, _)| start));
+        let keys = path.split('/').filter(|segment| token_start(segment).is_some());
+        secrets.all_values.extend(keys.map(compact));
         for (name, value) in headers {
             secrets.add_words(value);
             if name.eq_ignore_ascii_case("sec-websocket-protocol") {
@@ -60,6 +65,7 @@ impl Secrets {
                 secrets.add_tokens(value);
             }
             secrets.all_values.extend(values_of_header(name, value).into_iter().map(compact));
+            secrets.all_values.extend(basic_password(value).as_deref().map(compact));
         }
         for (_, value) in parameters {
             secrets.add_value(value);
@@ -103,6 +109,11 @@ impl Secrets {
         if !repeats(self, text) {
             return text.to_owned();
         }
+        self.redact_all_values(text, repeats)
+    }
+
+    /// Like [`redact`](Self::redact), but replaces the fragments of values even if `text` repeats no secret.
+    pub(super) fn redact_all_values(&self, text: &str, repeats: fn(&Self, &str) -> bool) -> String {
         // Each word comes with the whitespace character that ends it.
         let words: Vec<_> = text.split_inclusive(char::is_whitespace).collect();
         let is_secret = |word: &&str| repeats(self, word.trim_end());
@@ -123,7 +134,7 @@ impl Secrets {
         shown
     }
 
-    /// Returns the indices of the words that overlap a fragment of a value.
+    /// Returns the indices of the words that overlap a fragment of a value, or have all of a shorter one.
     ///
     /// A token is often recognized only by its start. Its rest can be in other words, if the server has
     /// wrapped it, left out its middle, or decoded `+` as a space. And a server that repeats one value
@@ -139,6 +150,15 @@ impl Secrets {
         for (part, indices) in text.windows(FRAGMENT_LEN).zip(word_of_byte.windows(FRAGMENT_LEN)) {
             if self.all_values.iter().any(|value| contains(value, part)) {
                 found.extend(indices);
+            }
+        }
+        for value in &self.all_values {
+            if (1..FRAGMENT_LEN).contains(&value.len()) {
+                for (index, word) in words.iter().enumerate() {
+                    if stands_alone(&compact(word), value) {
+                        found.insert(index);
+                    }
+                }
             }
         }
         found
@@ -193,6 +213,16 @@ fn values_of_header<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
     } else {
         vec![value]
     }
+}
+
+/// Returns the password in a header value of HTTP's `Basic` scheme.
+fn basic_password(value: &str) -> Option<String> {
+    let (scheme, encoded) = value.split_once(' ')?;
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
+    let decoded = BASE64.decode(encoded.trim().as_bytes()).ok()?;
+    Some(String::from_utf8_lossy(&decoded).split_once(':')?.1.to_owned())
 }
 
 /// Returns the user information and the path of a URL that has no query, and may be relative.

@@ -215,7 +215,10 @@ fn refusal(response: &Response, explanation: Option<String>, secrets: &Secrets) 
         }
         None => String::new(),
     };
-    let explanation = explanation.map(|line| secrets.redact(&line, Secrets::repeats_request));
+    // A body without a type may be a dump of the request, in an encoding that hides a token's start.
+    let is_typed = response.headers().contains_key(header::CONTENT_TYPE);
+    let redact = if is_typed { Secrets::redact } else { Secrets::redact_all_values };
+    let explanation = explanation.map(|line| redact(secrets, &line, Secrets::repeats_request));
     let explanation = explanation.map_or_else(String::new, |line| {
         format!(": {:?}", line.chars().take(MAX_EXPLANATION_LEN).collect::<String>())
     });
