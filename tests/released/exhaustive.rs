@@ -131,7 +131,7 @@ write_out! {
 read_fields! {
     Notice as RenewalRefused { subscription: SubscriptionHandle, is_named: bool };
     Notice as SubscriptionNotFound { explanation: SharedStr };
-    ParseAckModeError {};
+    frame::ParseAckModeError {};
     ParseHeartBeatError {};
     Subscription { destination: SharedStr, kind: Kind, mode: AckMode, queue: SharedStr };
     Stats {
