@@ -30,10 +30,14 @@ async fn queue_with_limit(f: &Fixture, limit: u32) -> Verdict<String> {
     for _ in 0..=limit {
         f.next(&mut jobs).await?.nack().await.unwrap();
     }
-    jobs.unsubscribe().await.unwrap();
-    client.disconnect().await;
-    if !counts_nacks(f).await {
-        for _ in 0..=limit {
+    if counts_nacks(f).await {
+        jobs.unsubscribe().await.unwrap();
+        client.disconnect().await;
+    } else {
+        // The job comes again. Take it, so that the end of this session is certain to count.
+        f.next(&mut jobs).await?;
+        client.disconnect().await;
+        for _ in 0..limit {
             end_session_with_jobs(f, &queue, 1).await?;
         }
     }
