@@ -192,4 +192,20 @@ mod tests {
         let left: Vec<_> = slots.into_values().collect();
         assert_eq!(left, [(4, 249), (4, 499), (4, 749), (4, 999)]);
     }
+
+    #[test]
+    fn small_or_dense_slab_is_not_rebuilt() {
+        for (count, removed) in [(8, 8), (1000, 500)] {
+            let mut slots = Slots::new();
+            for number in 0..count {
+                slots.insert(number);
+            }
+            let capacity = slots.slab.capacity();
+            for index in 0..removed {
+                slots.remove(index);
+                slots.compact();
+            }
+            assert_eq!(slots.slab.capacity(), capacity, "{count} values");
+        }
+    }
 }

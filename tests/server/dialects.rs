@@ -322,6 +322,28 @@ fn dialect_controls_ack_with_wrong_subscription() {
     }
 }
 
+#[test]
+fn repeated_ack_in_a_transaction_needs_its_subscription_unless_the_dialect_accepts_any() {
+    for (tolerance, subscription, is_ignored) in [
+        (Tolerance::Refuse, "0", true),
+        (Tolerance::Refuse, "1", false),
+        (Tolerance::Accept, "1", true),
+    ] {
+        let dialect = Dialect { ack_with_wrong_subscription: tolerance, ..LENIENT };
+        let mut broker = ServerEnd::subscribed(dialect, V1_1, &["client"; 2]);
+        let ack = broker.deliver(0, 1).settle("ACK", "transaction:t\n");
+        broker.feed("BEGIN\ntransaction:t\n\n\0");
+        assert_eq!(broker.receive(&ack), NOTHING);
+
+        let repeat = ack.replace("subscription:0", &format!("subscription:{subscription}"));
+        if is_ignored {
+            assert_eq!(broker.receive(repeat), NOTHING);
+        } else {
+            broker.refuses_ack(repeat);
+        }
+    }
+}
+
 /// requirement A-003, for clients written against a broker that uses one value for both ids
 #[test]
 fn dialect_controls_ack_by_message_id() {

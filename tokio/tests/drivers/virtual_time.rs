@@ -202,6 +202,31 @@ fn link_counts_bytes_only_when_they_are_flushed() {
 }
 
 #[test]
+fn link_reports_the_end_while_events_are_paused() {
+    let cases = [
+        ("open", None, 1000, false),
+        ("EOF", Some(Ok(Received::Eof)), 1000, true),
+        ("reset", Some(Err(ErrorKind::ConnectionReset.into())), 1000, true),
+        ("silence", None, 2500, true),
+    ];
+    for (name, read, ms, is_ending) in cases {
+        let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(1)));
+        let mut client = Client::new(config, Duration::ZERO).unwrap();
+        let mut link = Link::new(ScriptedTransport::default());
+        client.receive(b"CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0");
+        assert!(matches!(client.poll_event(Duration::ZERO), Some(Event::Connected(_))));
+        client.receive(MESSAGE.as_bytes());
+        while link.step(&mut cx(), &mut client, Duration::ZERO) == Step::Progress {}
+
+        let now = Duration::from_millis(ms);
+        link.transport_mut().reads.extend(read);
+        while link.step(&mut cx(), &mut client, now) == Step::Progress {}
+        assert_eq!(link.is_ending(), is_ending, "{name}");
+        assert!(matches!(client.poll_event(now), Some(Event::Message(_))), "{name}");
+    }
+}
+
+#[test]
 fn backlog_postpones_reading_only_until_a_deadline() {
     let mut driver = connected("1000,0");
     driver.session().receive(MESSAGE.repeat(10).as_bytes());
