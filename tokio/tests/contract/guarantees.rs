@@ -53,8 +53,8 @@ const CLOSES_SILENTLY: &str = "Over WebSocket, RabbitMQ closes the connection wi
 const NOT_RELAYED: &str = "This is not checked through the relay.";
 const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the ERROR. \
     The retries of a resubscription are still limited, but `status` may not show the refusal. A new \
-    `subscribe` fails with `ConnectionLost` once RabbitMQ has closed three sessions with the reason \
-    `STOMP died` while it was the oldest pending request.";
+    `subscribe` fails with `ConnectionLost` once RabbitMQ has answered it three times by closing with \
+    the reason `STOMP died` within 10 s, unless it is for `/amq/queue/…` or declares a durable quorum queue.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
 const DELIVERY_COUNT: &str = "A quorum queue's message is not returned if an earlier session left it \
     unacknowledged. Before RabbitMQ 4.3, it is returned only on its first delivery. There the return \

@@ -107,9 +107,9 @@ async fn only_a_normal_close_after_disconnect_leaves_last_error_unset() {
     }
 }
 
-/// Connects to a server that ends a session at each frame for `/denied` or `/amq/queue/down`, once
+/// Connects to a server that ends a session at each frame whose destination ends with `/denied`, once
 /// with each of `endings`, and accepts such frames from then on. Until then it confirms no frame for
-/// `/slow`.
+/// `/slow`. A frame for `/busy` always takes it 20 s.
 async fn connect(config: Config, server: &'static str, endings: Vec<Ending>) -> Client {
     let (config, mut peer) = Peer::attach(config.receipts(true));
     tokio::spawn(async move {
@@ -119,8 +119,12 @@ async fn connect(config: Config, server: &'static str, endings: Vec<Ending>) -> 
             socket.send(format!("CONNECTED\nversion:1.2\n{server}\n\0").into()).await.unwrap();
             while let Some(Ok(message)) = socket.next().await {
                 let frame = message.to_text().unwrap();
-                match (header(frame, "destination"), header(frame, "receipt"), ending) {
-                    (Some("/denied" | "/amq/queue/down"), _, Some(ending)) => {
+                let destination = header(frame, "destination");
+                if destination == Some("/busy") {
+                    sleep(secs(20)).await;
+                }
+                match (destination, header(frame, "receipt"), ending) {
+                    (Some(destination), _, Some(ending)) if destination.ends_with("/denied") => {
                         end(socket, ending).await;
                         break;
                     }
@@ -174,9 +178,50 @@ async fn subscribe_outlasts_every_other_ending() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn subscribe_to_an_existing_queue_outlasts_the_restart_of_its_node() {
-    let client = connect(plain(), RABBITMQ, vec![DIED; 20]).await;
-    assert_eq!(subscribe(&client, "/amq/queue/down").await, Ok(()));
+async fn later_subscribes_do_not_make_a_slow_ending_count() {
+    let client = connect(plain(), RABBITMQ, vec![Ending::DiedAfter(30); 5]).await;
+    let others = async {
+        loop {
+            sleep(secs(7)).await;
+            let client = client.clone();
+            tokio::spawn(async move { subscribe(&client, "/later").await });
+        }
+    };
+    tokio::select! {
+        result = subscribe(&client, "/denied") => assert_eq!(result, Ok(())),
+        () = others => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn denial_counts_after_a_slow_resubscription() {
+    let client = connect(plain(), RABBITMQ, vec![DIED; 3]).await;
+    let _established = client.subscribe("/busy").await.unwrap();
+    assert_eq!(subscribe(&client, "/denied").await, Err(Error::ConnectionLost));
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscribe_to_an_existing_or_quorum_queue_outlasts_the_restart_of_its_node() {
+    let quorum = ("x-queue-type", "quorum");
+    let cases: [(&str, &[(&str, &str)], bool); 8] = [
+        ("/amq/queue/denied", &[], true),
+        ("/queue/denied", &[quorum], true),
+        ("/topic/denied", &[quorum, ("durable", "true")], true),
+        ("/topic/denied", &[quorum, ("persistent", "true")], true),
+        ("/queue/denied", &[], false),
+        ("/queue/denied", &[("x-queue-type", "classic")], false),
+        ("/queue/denied", &[quorum, ("durable", "false")], false),
+        ("/topic/denied", &[quorum], false),
+    ];
+    for (destination, headers, outlasts) in cases {
+        let client = connect(plain(), RABBITMQ, vec![DIED; 20]).await;
+        let mut subscribe = client.subscribe(destination);
+        for (name, value) in headers {
+            subscribe = subscribe.header(*name, *value);
+        }
+        let expected = if outlasts { Ok(()) } else { Err(Error::ConnectionLost) };
+        assert_eq!(subscribe.await.map(drop), expected, "{destination} {headers:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

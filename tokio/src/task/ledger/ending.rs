@@ -7,7 +7,7 @@ use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 
 use super::{Entry, Ledger, Marks, PendingFrame, expected, expiry};
 use crate::error::CallError;
-use crate::profile::{Peer, names_existing_queue};
+use crate::profile::{Peer, is_never_denied};
 use crate::task::call::{Call, Key, Operation};
 use crate::task::outcome::{Ending, Pending, RequestKind, RequestOutcome, decide};
 use crate::task::sorted_queue::SortedQueue;
@@ -22,7 +22,7 @@ impl Ledger {
     /// the next one. Resubscribes are dropped, because the next session plans its own.
     ///
     /// `has_crashed` is whether the server reported a [crash](Peer::is_crash) instead of an ERROR, soon
-    /// after a SUBSCRIBE.
+    /// after it reached the oldest pending request.
     pub(in crate::task) fn end_session(
         &mut self,
         error: Option<&Frame>,
@@ -180,9 +180,8 @@ impl Ledger {
     }
 }
 
-/// Returns whether a call is a new `subscribe` that can declare a queue. One that declares nothing
-/// crashes the session only while its queue's node is down.
+/// Returns whether a call is a new `subscribe` whose queue the server may deny.
 fn can_be_denied(call: &Call) -> bool {
     let Operation::Subscribe(options) = &call.operation else { return false };
-    !call.is_resubscribe() && !names_existing_queue(&options.destination)
+    !call.is_resubscribe() && !is_never_denied(&options.destination, &options.headers)
 }

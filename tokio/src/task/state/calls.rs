@@ -219,8 +219,8 @@ impl ClientState {
             }
             Ok(Queued::Pending(receipt)) => {
                 self.first_receipt.expect(now);
-                if matches!(call.operation, Operation::Subscribe(_)) {
-                    live.last_subscribe = Some(now);
+                if self.ledger.pending().next().is_none() {
+                    live.oldest_pending_since = Some(now);
                 }
                 Attempt::Pending(receipt, queued_len(protocol))
             }

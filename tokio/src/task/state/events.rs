@@ -44,6 +44,9 @@ impl ClientState {
                 Some(Event::Message(message)) => self.deliver(message, is_idle),
                 Some(Event::Receipt(receipt)) => {
                     self.first_receipt = FirstReceipt::Arrived;
+                    if let Some(live) = &mut self.live {
+                        live.oldest_pending_since = Some(now);
+                    }
                     self.subscriptions.unsubscribes.confirm(receipt);
                     self.confirm(receipt);
                 }

@@ -88,8 +88,9 @@ pub(super) struct Live {
     /// Whether `disconnect` has stopped waiting for pending receipts.
     abandons_receipts: bool,
     pub(super) is_disconnect_queued: bool,
-    /// When the latest SUBSCRIBE with a receipt was queued.
-    last_subscribe: Option<Instant>,
+    /// When the oldest pending request was queued, or when a later receipt arrived. The server handles
+    /// requests in order, so it has been working on that request since then.
+    oldest_pending_since: Option<Instant>,
 }
 
 /// What a session has achieved, which decides whether the back-off starts again.
@@ -278,10 +279,9 @@ impl ClientState {
         self.signals.losses.fetch_add(self.ledger.has_unflushed().into(), Relaxed);
         self.old_handles = self.subscriptions.end_session();
         self.resubscribes.end_session();
-        let follows_subscribe = live.last_subscribe.is_some_and(|at| now - at <= MAX_DENIAL_DELAY);
-        let has_crashed = frame.is_none()
-            && follows_subscribe
-            && close_text.is_some_and(|text| self.peer.is_crash(text));
+        let is_prompt = live.oldest_pending_since.is_some_and(|at| now - at <= MAX_DENIAL_DELAY);
+        let has_crashed =
+            frame.is_none() && is_prompt && close_text.is_some_and(|text| self.peer.is_crash(text));
         let failed = self.ledger.end_session(
             frame,
             has_crashed,
