@@ -446,7 +446,11 @@ impl Config {
     }
 
     /// Builds the protocol configuration for one connection, with fresh credentials and headers.
-    pub(crate) async fn session(&self, address: &Address) -> Result<ClientConfig, ConnectError> {
+    /// Also returns the headers of CONNECT that may be secret.
+    pub(crate) async fn session(
+        &self,
+        address: &Address,
+    ) -> Result<(ClientConfig, Vec<(String, String)>), ConnectError> {
         let (login, passcode) = self.login_and_passcode(address).await?;
         let limits = Limits { connect_timeout: self.connect_timeout, ..self.limits.clone() };
         let fresh_headers = match &self.header_source {
@@ -471,13 +475,15 @@ impl Config {
         if let Some(login) = login {
             config = config.login(login);
         }
-        if let Some(passcode) = passcode {
-            config = config.passcode(passcode);
-        }
-        for (name, value) in self.headers.iter().chain(&fresh_headers) {
+        let mut headers = [self.headers.clone(), fresh_headers].concat();
+        for (name, value) in &headers {
             config = config.header(name, value);
         }
-        Ok(config)
+        if let Some(passcode) = passcode {
+            config = config.passcode(&passcode);
+            headers.push(("passcode".to_owned(), passcode));
+        }
+        Ok((config, headers))
     }
 
     /// Takes each of the two from the first place that has it: the function, its setter, the URL.

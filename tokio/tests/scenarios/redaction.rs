@@ -75,10 +75,50 @@ async fn other_secrets_of_the_request_are_replaced_next_to_a_token() {
         ("Ab12Cd34 has pin (427), not 4270", "<redacted> has pin <redacted> not 4270"),
         ("Ab12Cd34 has no a8F3kQ9z in sockets", "<redacted> has no <redacted> in sockets"),
         ("YWxpY2U6aHVudGVyMnB3 is alice with hunter2pw", "<redacted> is alice with <redacted>"),
+        ("Ab12Cd34 has pin+427, not pin427", "<redacted> has <redacted> not pin427"),
         ("error 427", "error 427"),
     ] {
         assert_shown(config.clone(), text, shown).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn api_key_as_the_user_of_basic_authentication_is_replaced_next_to_a_token() {
+    // The credentials are `mykey:` and `Key12345:x`.
+    for (encoded, key) in [("bXlrZXk6", "mykey"), ("S2V5MTIzNDU6eA==", "Key12345")] {
+        let config = with_url("ws://a?t=Ab12Cd34");
+        let config = config.websocket_header("Authorization", format!("Basic {encoded}"));
+        assert_shown(config, &format!("Ab12Cd34 has {key}"), "<redacted> has <redacted>").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn word_with_escapes_is_replaced_next_to_a_token() {
+    let config = with_query("ws://a", &[("user", "alice"), ("pw", "k9&Xz2<Qp7>w")]);
+    for (text, shown) in [
+        (r"alice has k9\u0026Xz2\u003cQp7\u003ew", "<redacted> has <redacted>"),
+        ("alice has k9&amp;Xz2&lt;Qp7&gt;w", "<redacted> has <redacted>"),
+        ("alice is in R&D", "<redacted> is in R&D"),
+        (r"no file C:\logs", r"no file C:\logs"),
+    ] {
+        assert_shown(config.clone(), text, shown).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn fixed_token_is_recognized_with_the_escaped_slash_of_json() {
+    let config = plain().websocket_header("Authorization", "Bearer q7/Zk+9xPw3L");
+    assert_shown(config, r#"bad {"t":"q7\/Zk+9xPw3L"} here"#, "bad <redacted> here").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn secrets_of_connect_are_replaced_next_to_a_token_in_a_close_message() {
+    let config = with_url("ws://bob:S3cretPass@a?client=worker-01");
+    let config = config.header("Authorization", "Bearer eyJhbGciOi");
+    let text = "worker-01 is bob with S3cretPass and Bearer eyJhbGciOi";
+    let error = error_after_close(config, text).await.to_string();
+    let shown = "<redacted> is bob with <redacted> and Bearer <redacted>";
+    assert!(error.ends_with(&format!(" {shown:?}")), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -45,10 +45,15 @@ enum Framing {
     WebSocket(Box<websocket::MonitoredWebSocket>),
 }
 
+/// Opens a connection. `connect_headers` are the headers of CONNECT that may be secret.
 pub(super) async fn open(
     address: &Address,
     candidates: &mut Candidates,
     config: &Config,
+    #[cfg_attr(not(feature = "websocket"), expect(unused_variables))] connect_headers: &[(
+        String,
+        String,
+    )],
 ) -> Result<Connection, ConnectError> {
     let unreachable = |error| ConnectError::Io(explain(address, error));
     // Without a feature, `Address` refuses the schemes that need it.
@@ -57,11 +62,13 @@ pub(super) async fn open(
         let headers = config.websocket.headers().await?;
         let parameters = config.websocket.parameters().await?;
         let url = query::with_parameters(url, &parameters);
-        let secrets = secrets::Secrets::new(&url, &headers, &parameters);
+        let mut secrets = secrets::Secrets::new(&url, &headers, &parameters);
         let mut socket = open_socket(address, candidates, config).await.map_err(unreachable)?;
         let (subprotocol, unread) = upgrade::upgrade(&mut socket, &url, &headers, &secrets, config)
             .await
             .map_err(unreachable)?;
+        // Unlike an HTTP refusal, a Close message can repeat what CONNECT had.
+        secrets.add_header_values(connect_headers);
         let socket =
             Box::new(websocket::MonitoredWebSocket::new(socket, unread, secrets, config).await);
         return Ok(Connection::new(Framing::WebSocket(socket), subprotocol));

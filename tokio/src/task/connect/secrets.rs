@@ -64,13 +64,20 @@ impl Secrets {
             } else {
                 secrets.add_tokens(value);
             }
-            secrets.all_values.extend(values_of_header(name, value).into_iter().map(compact));
-            secrets.all_values.extend(basic_password(value).as_deref().map(compact));
         }
+        secrets.add_header_values(headers);
         for (_, value) in parameters {
             secrets.add_value(value);
         }
         secrets
+    }
+
+    /// Adds values that are replaced only next to a token, or in a body without a type.
+    pub(super) fn add_header_values(&mut self, headers: &[(String, String)]) {
+        for (name, value) in headers {
+            self.all_values.extend(values_of_header(name, value).into_iter().map(compact));
+            self.all_values.extend(basic_secrets(value).iter().map(|secret| compact(secret)));
+        }
     }
 
     fn add_words(&mut self, text: &str) {
@@ -152,16 +159,23 @@ impl Secrets {
                 found.extend(indices);
             }
         }
-        for value in &self.all_values {
-            if (1..FRAGMENT_LEN).contains(&value.len()) {
-                for (index, word) in words.iter().enumerate() {
-                    if stands_alone(&compact(word), value) {
-                        found.insert(index);
-                    }
-                }
+        for (index, word) in words.iter().enumerate() {
+            // Escapes can leave too few bytes in a row to recognize a value.
+            let may_hide_value = has_escape(word) && !self.all_values.is_empty();
+            if may_hide_value || self.has_short_value(word) {
+                found.insert(index);
             }
         }
         found
+    }
+
+    /// Returns whether a word has all of a value that is shorter than a fragment.
+    fn has_short_value(&self, word: &str) -> bool {
+        let mut forms = decodings(word);
+        forms.push(compact(word));
+        let mut short =
+            self.all_values.iter().filter(|value| (1..FRAGMENT_LEN).contains(&value.len()));
+        short.any(|value| forms.iter().any(|form| stands_alone(form, value)))
     }
 
     /// Returns whether `text` repeats the URL's query, a long word of the request, or a token.
@@ -171,7 +185,10 @@ impl Secrets {
 
     /// Returns whether `text` repeats a token. Names and ordinary words of the request do not count.
     pub(super) fn repeats_token(&self, text: &str) -> bool {
-        self.tokens.iter().any(|token| text.contains(token)) || self.repeats_value(text)
+        // JSON may write `/` as `\/`.
+        let unescaped = text.replace("\\/", "/");
+        self.tokens.iter().any(|token| text.contains(token) || unescaped.contains(token))
+            || self.repeats_value(text)
     }
 
     /// Returns whether the target of a redirect repeats a token. For its host, only the values count,
@@ -215,14 +232,21 @@ fn values_of_header<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
     }
 }
 
-/// Returns the password in a header value of HTTP's `Basic` scheme.
-fn basic_password(value: &str) -> Option<String> {
-    let (scheme, encoded) = value.split_once(' ')?;
-    if !scheme.eq_ignore_ascii_case("basic") {
-        return None;
+/// Returns the password in a header value of HTTP's `Basic` scheme, and the user if it may be an API key.
+fn basic_secrets(value: &str) -> Vec<String> {
+    let decoded = match value.split_once(' ') {
+        Some((scheme, encoded)) if scheme.eq_ignore_ascii_case("basic") => {
+            BASE64.decode(encoded.trim().as_bytes()).unwrap_or_default()
+        }
+        _ => return Vec::new(),
+    };
+    let decoded = String::from_utf8_lossy(&decoded);
+    let (user, password) = decoded.split_once(':').unwrap_or((&decoded, ""));
+    let mut secrets = vec![password.to_owned()];
+    if password.is_empty() || token_start(user).is_some() {
+        secrets.push(user.to_owned());
     }
-    let decoded = BASE64.decode(encoded.trim().as_bytes()).ok()?;
-    Some(String::from_utf8_lossy(&decoded).split_once(':')?.1.to_owned())
+    secrets
 }
 
 /// Returns the user information and the path of a URL that has no query, and may be relative.
@@ -268,6 +292,11 @@ fn compact(text: &str) -> Vec<u8> {
     let mut bytes = decodings(text).pop().unwrap_or_default();
     bytes.retain(|byte| !byte.is_ascii_whitespace() && *byte != b'\\');
     bytes
+}
+
+/// Returns whether a word has a backslash, or what can be an HTML entity.
+fn has_escape(word: &str) -> bool {
+    word.contains('\\') || word.split_once('&').is_some_and(|(_, rest)| rest.contains(';'))
 }
 
 fn contains(text: &[u8], part: &[u8]) -> bool {
