@@ -264,6 +264,26 @@ async fn ack_after_a_subscribe_counts_even_if_an_earlier_send_times_out() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
+async fn auto_message_that_is_delivered_while_a_refused_subscribe_waits_is_not_requeued() {
+    let broker = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
+    declare(&[("x-queue-type", text("quorum"))]).await;
+    let mut consumer = quorum_sender(&broker).await;
+    consumer.request("SUBSCRIBE\nid:0\ndestination:/queue/b\nreceipt:r\n\n\0").await;
+    let mut producer = connected(&broker).await;
+
+    rabbitmqctl(STALL).await;
+    consumer.send(&[SEND_TO_A, SUBSCRIBE_TO_MISSING].concat()).await;
+    sleep(QUIET).await;
+    producer.send(SEND_TO_B).await;
+    let frames = consumer.receive_to_end().await;
+    rabbitmqctl(RESUME).await;
+
+    assert_eq!(commands(&frames), ["MESSAGE", "ERROR"]);
+    assert_empty(&broker, "/queue/b").await;
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
 async fn subscribe_after_a_send_survives_an_alarm_that_outlasts_the_heart_beat_timeout() {
     let broker = start_with(|amqp| amqp.request_timeout(Duration::MAX)).await;
     let heart_beat = HeartBeat { outgoing: 1000, incoming: 1000 };

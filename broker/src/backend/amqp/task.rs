@@ -10,7 +10,7 @@ use futures_util::stream::{FuturesOrdered, Stream, StreamExt};
 use lapin::{Error, ErrorKind, Event};
 use tokio::select;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, field, warn};
 
 use super::config::{Amqp, LoginRequest};
@@ -160,6 +160,8 @@ async fn run_commands(
     report: impl Fn(Report),
 ) -> Result<Leftovers, Fault> {
     let mut effects = FuturesOrdered::new();
+    // A command that arrived while a SUBSCRIBE was waiting.
+    let mut held = None;
     let end = loop {
         let command = select! {
             biased;
@@ -169,7 +171,7 @@ async fn run_commands(
                 continue;
             }
             Some(error) = errors.recv() => return Err(error.into()),
-            command = commands.recv() => command,
+            command = next_command(&mut held, commands) => command,
         };
         let performed = match command {
             Some(TaskCommand::Perform(steps)) if is_transaction(&steps) => {
@@ -182,8 +184,19 @@ async fn run_commands(
             Some(TaskCommand::Perform(steps)) => link.perform(steps).await.map_err(Fault::Error),
             Some(TaskCommand::Subscribe { steps, start_by }) => {
                 // A refusal closes the channel, which would lose the confirms of earlier requests.
-                while let Ok(Some(effect)) = timeout_at(start_by, effects.next()).await {
-                    report(Report::Done(effect?));
+                while !effects.is_empty() {
+                    select! {
+                        biased;
+                        Some(effect) = effects.next() => report(Report::Done(effect?)),
+                        () = sleep_until(start_by) => break,
+                        Some(command) = commands.recv(), if held.is_none() => match command {
+                            // `auto` messages are still delivered, and a refusal would requeue them.
+                            TaskCommand::Settle(outcome, deliveries) => {
+                                link.settle(outcome, deliveries).await?;
+                            }
+                            command => held = Some(command),
+                        },
+                    }
                 }
                 link.perform(steps).await.map_err(Fault::Subscribe)
             }
@@ -205,6 +218,16 @@ async fn run_commands(
         report(Report::Done(effect?));
     }
     end
+}
+
+async fn next_command(
+    held: &mut Option<TaskCommand>,
+    commands: &mut UnboundedReceiver<TaskCommand>,
+) -> Option<TaskCommand> {
+    match held.take() {
+        Some(command) => Some(command),
+        None => commands.recv().await,
+    }
 }
 
 /// Whether the steps contain several messages, or a message and an acknowledgement.
