@@ -256,6 +256,11 @@ impl Routes {
         frame: &UnsubscribeFrame,
         responder: Responder,
     ) -> Result<()> {
+        // RabbitMQ would delete the queue that is named after our id, which other clients share.
+        let has = |name| frame.headers().get(name).is_some();
+        if (has("durable") || has("persistent")) && !has("x-queue-name") {
+            return Err("a durable UNSUBSCRIBE needs x-queue-name".into());
+        }
         let handle = self.handles.remove(&frame.subscription()).ok_or("unknown subscription")?;
         self.subscriptions.remove(&handle);
         self.auto_subscriptions.remove(&frame.subscription());

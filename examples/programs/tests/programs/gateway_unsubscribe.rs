@@ -52,7 +52,8 @@ fn guide_worker_ends_with_a_confirmed_disconnect() {
 async fn unsubscribe_keeps_its_headers_and_is_confirmed_only_after_the_broker() {
     let (mut client, mut broker) = start().await;
     let id = subscribe(&mut client, &mut broker, "a", "client-individual").await;
-    let frame = "UNSUBSCRIBE\nid:a\ndurable:true\ncontent-length:0\nreceipt:gone\n\n\0";
+    let frame =
+        "UNSUBSCRIBE\nid:a\ndurable:true\nx-queue-name:q\ncontent-length:0\nreceipt:gone\n\n\0";
     client.output.write_frame(frame).await;
     let relayed = expect(&mut broker, "UNSUBSCRIBE").await;
     assert_eq!(header(&relayed, "id"), Some(id.as_str()));
@@ -60,6 +61,17 @@ async fn unsubscribe_keeps_its_headers_and_is_confirmed_only_after_the_broker() 
     assert_eq!(next(&mut client).await, None);
     broker.output.write_frame(&receipt_for(&relayed)).await;
     expect(&mut client, "RECEIPT\nreceipt-id:gone\n").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn durable_unsubscribe_without_a_queue_name_is_refused() {
+    for name in ["durable", "persistent"] {
+        let (mut client, mut broker) = start().await;
+        subscribe(&mut client, &mut broker, "a", "client-individual").await;
+        client.output.write_frame(&format!("UNSUBSCRIBE\nid:a\n{name}:true\n\n\0")).await;
+        expect(&mut client, "ERROR\nmessage:a durable UNSUBSCRIBE needs x-queue-name\n").await;
+        expect(&mut broker, "DISCONNECT").await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
