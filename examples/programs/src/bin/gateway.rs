@@ -256,16 +256,15 @@ impl Routes {
         frame: &UnsubscribeFrame,
         responder: Responder,
     ) -> Result<()> {
-        // RabbitMQ would delete the queue that is named after our id, which other clients share.
-        let has = |name| frame.headers().get(name).is_some();
-        if (has("durable") || has("persistent")) && !has("x-queue-name") {
-            return Err("a durable UNSUBSCRIBE needs x-queue-name".into());
+        // RabbitMQ would delete a queue that may be named after our id, which other clients share.
+        if ["durable", "persistent"].iter().any(|name| frame.headers().get(name).is_some()) {
+            return Err("a durable UNSUBSCRIBE is not supported".into());
         }
         let handle = self.handles.remove(&frame.subscription()).ok_or("unknown subscription")?;
         self.subscriptions.remove(&handle);
         self.auto_subscriptions.remove(&frame.subscription());
 
-        // A header such as `durable` changes what the broker does.
+        // A vendor's header can change what the broker does.
         let headers: Vec<_> =
             frame.headers().iter().map(|header| (header.name(), header.value())).collect();
         let mut request = UnsubscribeRequest::new(handle);

@@ -52,24 +52,23 @@ fn guide_worker_ends_with_a_confirmed_disconnect() {
 async fn unsubscribe_keeps_its_headers_and_is_confirmed_only_after_the_broker() {
     let (mut client, mut broker) = start().await;
     let id = subscribe(&mut client, &mut broker, "a", "client-individual").await;
-    let frame =
-        "UNSUBSCRIBE\nid:a\ndurable:true\nx-queue-name:q\ncontent-length:0\nreceipt:gone\n\n\0";
+    let frame = "UNSUBSCRIBE\nid:a\nx-vendor:kept\ncontent-length:0\nreceipt:gone\n\n\0";
     client.output.write_frame(frame).await;
     let relayed = expect(&mut broker, "UNSUBSCRIBE").await;
     assert_eq!(header(&relayed, "id"), Some(id.as_str()));
-    assert_eq!(header(&relayed, "durable"), Some("true"));
+    assert_eq!(header(&relayed, "x-vendor"), Some("kept"));
     assert_eq!(next(&mut client).await, None);
     broker.output.write_frame(&receipt_for(&relayed)).await;
     expect(&mut client, "RECEIPT\nreceipt-id:gone\n").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn durable_unsubscribe_without_a_queue_name_is_refused() {
-    for name in ["durable", "persistent"] {
+async fn durable_unsubscribe_is_refused() {
+    for headers in ["durable", "persistent", "x-queue-name:q\ndurable"] {
         let (mut client, mut broker) = start().await;
         subscribe(&mut client, &mut broker, "a", "client-individual").await;
-        client.output.write_frame(&format!("UNSUBSCRIBE\nid:a\n{name}:true\n\n\0")).await;
-        expect(&mut client, "ERROR\nmessage:a durable UNSUBSCRIBE needs x-queue-name\n").await;
+        client.output.write_frame(&format!("UNSUBSCRIBE\nid:a\n{headers}:true\n\n\0")).await;
+        expect(&mut client, "ERROR\nmessage:a durable UNSUBSCRIBE is not supported\n").await;
         expect(&mut broker, "DISCONNECT").await;
     }
 }
