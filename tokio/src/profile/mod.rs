@@ -88,14 +88,13 @@ fn is_safe_to_nack(message: &Frame) -> bool {
 /// Returns whether a SUBSCRIBE declares no queue, or a durable quorum queue. RabbitMQ denies neither,
 /// but crashes the session in the same way while the only node of a quorum queue is down.
 pub(crate) fn is_never_denied(destination: &str, headers: &[(String, String)]) -> bool {
-    let value =
-        |wanted| headers.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_str());
-    let is_durable = match value("durable").or(value("persistent")) {
-        Some(flag) => flag == "true",
-        None => destination.starts_with("/queue/"),
-    };
-    destination.starts_with("/amq/queue/")
-        || (is_durable && value("x-queue-type") == Some("quorum"))
+    let is_durable =
+        match headers.iter().rfind(|(name, _)| name == "durable" || name == "persistent") {
+            Some((_, value)) => value.eq_ignore_ascii_case("true"),
+            None => destination.starts_with("/queue/"),
+        };
+    let is_quorum = headers.iter().any(|(name, value)| name == "x-queue-type" && value == "quorum");
+    destination.starts_with("/amq/queue/") || (is_durable && is_quorum)
 }
 
 /// The first segments of the destinations that Spring applications usually leave to their broker.

@@ -203,11 +203,11 @@ async fn denial_counts_after_a_slow_resubscription() {
 #[tokio::test(start_paused = true)]
 async fn subscribe_to_an_existing_or_quorum_queue_outlasts_the_restart_of_its_node() {
     let quorum = ("x-queue-type", "quorum");
-    let cases: [(&str, &[(&str, &str)], bool); 8] = [
-        ("/amq/queue/denied", &[], true),
+    let cases = [
+        ("/amq/queue/denied", &[][..], true),
         ("/queue/denied", &[quorum], true),
         ("/topic/denied", &[quorum, ("durable", "true")], true),
-        ("/topic/denied", &[quorum, ("persistent", "true")], true),
+        ("/topic/denied", &[quorum, ("durable", "false"), ("persistent", "True")], true),
         ("/queue/denied", &[], false),
         ("/queue/denied", &[("x-queue-type", "classic")], false),
         ("/queue/denied", &[quorum, ("durable", "false")], false),
