@@ -472,12 +472,14 @@ impl Config {
         if self.escapes_connect {
             config = config.escape_connect();
         }
-        if let Some(login) = login {
-            config = config.login(login);
-        }
         let mut headers = [self.headers.clone(), fresh_headers].concat();
         for (name, value) in &headers {
             config = config.header(name, value);
+        }
+        // Some servers take an API key as the login.
+        if let Some(login) = login {
+            config = config.login(&login);
+            headers.push(("login".to_owned(), login));
         }
         if let Some(passcode) = passcode {
             config = config.passcode(&passcode);

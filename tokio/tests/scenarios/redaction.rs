@@ -117,7 +117,7 @@ async fn secrets_of_connect_are_replaced_next_to_a_token_in_a_close_message() {
     let config = config.header("Authorization", "Bearer eyJhbGciOi");
     let text = "worker-01 is bob with S3cretPass and Bearer eyJhbGciOi";
     let error = error_after_close(config, text).await.to_string();
-    let shown = "<redacted> is bob with <redacted> and Bearer <redacted>";
+    let shown = "<redacted> is <redacted> with <redacted> and Bearer <redacted>";
     assert!(error.ends_with(&format!(" {shown:?}")), "{error}");
 }
 
