@@ -46,14 +46,15 @@ enum Framing {
 }
 
 /// Opens a connection. `connect_headers` are the headers of CONNECT that may be secret.
+#[cfg_attr(
+    not(feature = "websocket"),
+    expect(unused_variables, reason = "only a WebSocket has a Close message to redact")
+)]
 pub(super) async fn open(
     address: &Address,
     candidates: &mut Candidates,
     config: &Config,
-    #[cfg_attr(not(feature = "websocket"), expect(unused_variables))] connect_headers: &[(
-        String,
-        String,
-    )],
+    connect_headers: &[(String, String)],
 ) -> Result<Connection, ConnectError> {
     let unreachable = |error| ConnectError::Io(explain(address, error));
     // Without a feature, `Address` refuses the schemes that need it.
