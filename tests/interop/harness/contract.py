@@ -45,6 +45,7 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, activemq: int, broker:
             "STOMP_ARTEMIS_MULTICAST": stomp_url(default),
             "STOMP_GATEWAY": stomp_url(broker),
             "STOMP_RABBITMQ": stomp_url(rabbit.tcp),
+            "STOMP_RABBITMQCTL": rabbit.control,
             "STOMP_RABBITMQ_TLS": f"stomps://guest:guest@127.0.0.1:{rabbit.tls}/%2F",
             "STOMP_RABBITMQ_WS": f"ws://guest:guest@127.0.0.1:{rabbit.ws}/ws",
             "STOMP_SPRING": simple,
@@ -64,7 +65,7 @@ def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
     for variable, url in urls.items():
         # The suite silently leaves out a server whose variable it does not know.
         count = out.count(f" at 127.0.0.1:{urllib.parse.urlsplit(url).port}: ")
-        if not count and variable not in ("SSL_CERT_FILE", "STOMP_ARTEMIS_MULTICAST"):
+        if not count and variable not in ("SSL_CERT_FILE", "STOMP_ARTEMIS_MULTICAST", "STOMP_RABBITMQCTL"):
             raise ProcessError(f"the contract suite did not use {variable}")
         if count:
             print(f"ok    contract suite  {variable}  {count} checks", flush=True)

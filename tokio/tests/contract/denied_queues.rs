@@ -1,11 +1,16 @@
-//! Subscribing to a queue that is neither durable nor exclusive, which RabbitMQ denies since 4.3.
+//! Subscribing to a queue that is neither durable nor exclusive, which RabbitMQ denies since 4.3, and
+//! other subscriptions whose sessions end in the same way.
 //!
 //! Debian's package permits it, so the server needs the settings of
 //! `tests/interop/peers/rabbitmq.py`.
 
+use core::time::Duration;
+
 use futures_util::future::join;
 use stomp_tokio::AckMode::ClientIndividual;
 use stomp_tokio::{Client, Config, Error, Subscribe, Subscription};
+use tokio::process::Command;
+use tokio::time::timeout;
 
 use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session, fill, number};
 use crate::network::Upstream;
@@ -103,5 +108,50 @@ fn workers_share_a_topic_through_a_durable_queue() {
         }
         numbers.sort_unstable();
         ensure(numbers == [0, 1], "expected one job for each worker", numbers)
+    });
+}
+
+/// Calls `stop_server` or `restart_server` for the only member of a quorum queue.
+async fn control_member(function: &str, queue: &str) {
+    let rabbitmqctl = std::env::var("STOMP_RABBITMQCTL").unwrap();
+    let call = format!("ok = ra:{function}(quorum_queues, {{'%2F_{queue}', node()}}).");
+    let line = format!("{rabbitmqctl} eval \"{call}\"");
+    let output = Command::new("sh").args(["-c", &line]).output().await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// RabbitMQ ends these sessions with the same Close message as for a denial.
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ_WS and STOMP_RABBITMQCTL"]
+async fn subscribe_waits_while_the_only_member_of_a_quorum_queue_is_down() {
+    let url = std::env::var("STOMP_RABBITMQ_WS").unwrap();
+    let client = Config::new(url.parse().unwrap()).connect().await.unwrap();
+    let queue = format!("contract-{:x}", fastrand::u64(..));
+    let destination = format!("/queue/{queue}");
+    client.send(&destination).header("x-queue-type", "quorum").body("job").await.unwrap();
+    control_member("stop_server", &queue).await;
+
+    let outage = async {
+        // A denied `subscribe` fails after three sessions.
+        client.watch().wait_for(|state| state.sessions > 4).await.unwrap();
+        control_member("restart_server", &queue).await;
+    };
+    let first_job = async {
+        let subscribe = client.subscribe(&destination).header("x-queue-type", "quorum");
+        subscribe.await.unwrap().next().await.unwrap()
+    };
+    let (job, ()) = timeout(Duration::from_secs(120), join(first_job, outage)).await.unwrap();
+    assert_eq!(job.body(), "job");
+}
+
+/// This name crashes the session as `consumer_max_per_channel` does, but needs no setting.
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn subscribe_to_a_durable_queue_fails_if_it_crashes_every_session() {
+    run_only(&[RabbitMq], async |f| {
+        let (client, mut jobs) = f.worker(ClientIndividual, 0).await;
+        let result = client.subscribe("/queue/amq.rabbitmq.reply-to.x").await;
+        ensure(result.is_err(), "expected an error", result)?;
+        finish_a_job(f, &client, &mut jobs).await
     });
 }
