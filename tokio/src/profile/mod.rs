@@ -85,8 +85,10 @@ fn is_safe_to_nack(message: &Frame) -> bool {
     is_first_delivery && message.header("x-stream-offset").is_none()
 }
 
-/// Returns whether a SUBSCRIBE declares no queue, or a durable quorum queue. RabbitMQ denies neither,
-/// but crashes the session in the same way while the only node of a quorum queue is down.
+/// Returns whether a SUBSCRIBE declares no queue, or a durable quorum queue. RabbitMQ denies neither as
+/// a transient queue, but crashes the session in the same way while the only node of a quorum queue is
+/// down. Other durable queues are not exempt, because a limit such as `consumer_max_per_channel`
+/// crashes every session too.
 pub(crate) fn is_never_denied(destination: &str, headers: &[(String, String)]) -> bool {
     let is_durable =
         match headers.iter().rfind(|(name, _)| name == "durable" || name == "persistent") {
