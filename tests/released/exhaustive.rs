@@ -385,3 +385,7 @@ impl Channel for Own {
     async fn next_notice(&mut self, _: Wanted) -> backend::Notice<u64> { any() }
     async fn close(self, _: Vec<u64>) {}
 }
+
+// These methods have defaults, so `Own` leaves them out.
+const _: fn(&mut Own, Job<'_, u64>, bool) -> Submitted = Own::subscribe;
+const _: fn(&Own) -> bool = Own::is_oldest_refused;

@@ -1,4 +1,4 @@
-//! Decodes damaged streams in pieces, and encodes arbitrary frames.
+//! Decodes damaged streams in pieces, and edits and encodes arbitrary frames.
 
 use super::common::{describe, limits};
 use super::proto::bytes::BytesMut;
@@ -38,7 +38,10 @@ pub(crate) fn decode(script: &mut Script) {
         while let Some(item) = decoder.next_item().transpose() {
             match item {
                 Ok(Item::Eol) => script.log("item", "EOL"),
-                Ok(Item::Frame(frame)) => script.log("item", format_args!("{}", describe(&frame))),
+                Ok(Item::Frame(frame)) => {
+                    script.log("item", format_args!("{}", describe(&frame)));
+                    edit(script, &frame);
+                }
                 Err(error) => return script.log("error", error),
             }
         }
@@ -57,7 +60,31 @@ pub(crate) fn encode(script: &mut Script) {
         builder = builder.body(input::body(script));
     }
     let frame = builder.build();
-    script.log("frame", format_args!("{}", describe(&frame)));
+    log_encodings(script, &frame);
+    edit(script, &frame);
+
+    let other: Command = script.pick(COMMANDS).parse().unwrap();
+    script.log("order", (other, command.cmp(&other)));
+}
+
+fn edit(script: &mut Script, frame: &Frame) {
+    let mut builder = frame.to_builder();
+    for _ in 0..script.below(5) {
+        let (name, value) = input::header(script);
+        let call = script.pick(&["header", "set_header", "remove_header", "body"]);
+        script.log("edit", (call, name, value));
+        builder = match call {
+            "header" => builder.header(name, value),
+            "set_header" => builder.set_header(name, value),
+            "remove_header" => builder.remove_header(name),
+            _ => builder.body(input::body(script)),
+        };
+    }
+    log_encodings(script, &builder.build());
+}
+
+fn log_encodings(script: &mut Script, frame: &Frame) {
+    script.log("frame", format_args!("{}", describe(frame)));
     for version in Version::ALL {
         for content_length in [ContentLength::Automatic, ContentLength::Omit] {
             let mut bytes = BytesMut::new();

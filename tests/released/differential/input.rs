@@ -26,6 +26,8 @@ pub(crate) fn body(script: &mut Script) -> Vec<u8> {
         0 => Vec::new(),
         1 => b"a\0\xff\n".to_vec(),
         2 => vec![b'x'; script.below(300)],
+        // Most of these end inside a character.
+        3 => "aя€😀".bytes().cycle().take(script.below(300)).collect(),
         _ => b"hello".to_vec(),
     }
 }
