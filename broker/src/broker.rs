@@ -27,7 +27,7 @@ use crate::names;
 use crate::origins::Origin;
 use crate::records::{Entry, Records};
 use crate::tls::Tls;
-use crate::transport::{Stream, Tcp, WebSocket, accept, accept_tls, configure};
+use crate::transport::{Keepalive, Stream, Tcp, WebSocket, accept, accept_tls, configure};
 
 /// How long connections may take to close at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,6 +48,7 @@ pub struct Broker<B> {
     origins: Arc<[Origin]>,
     limits: Limits,
     max_session_queues: usize,
+    keepalive: Option<Keepalive>,
 }
 
 #[derive(Debug)]
@@ -82,6 +83,7 @@ impl<B: Backend> Broker<B> {
             origins: Arc::default(),
             limits: Limits::SERVER,
             max_session_queues: PlannerConfig::default().max_queues,
+            keepalive: None,
         })
     }
 
@@ -153,6 +155,26 @@ impl<B: Backend> Broker<B> {
         self
     }
 
+    /// Enables TCP keepalive on all STOMP listeners, including those added later. Default: off.
+    ///
+    /// It ends the session of a client that has vanished without closing its connection, so that its
+    /// unacknowledged messages are requeued even if it has no heart-beats. A device that sleeps
+    /// through the probes loses its session too.
+    ///
+    /// The first probe is sent after `idle`, which most systems round down to whole seconds. On most
+    /// platforms, further ones follow every 10 s. Linux gives up after nine by default, so detection
+    /// takes `idle` plus 90 s. If the broker writes to the client meanwhile, TCP's retransmission
+    /// timeout applies instead, which is about 15 minutes on Linux.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`ErrorKind::InvalidInput`] if `idle` is less than a second, or if the system
+    /// refuses it. Linux allows up to 32,767 s. It also fails if it cannot open a socket to check that.
+    pub fn tcp_keepalive(mut self, idle: Duration) -> io::Result<Self> {
+        self.keepalive = Some(Keepalive::new(idle)?);
+        Ok(self)
+    }
+
     /// Returns the local address of the admin API, if it is enabled.
     #[must_use]
     pub fn admin_address(&self) -> Option<SocketAddr> {
@@ -178,7 +200,16 @@ impl<B: Backend> Broker<B> {
     /// Each client then gets its queued output and an ERROR. The call returns when all connections
     /// have closed, or after 10 s.
     pub async fn run(self, shutdown: impl Future<Output = ()>) {
-        let Self { config, backend, listeners, admin, origins, limits, max_session_queues } = self;
+        let Self {
+            config,
+            backend,
+            listeners,
+            admin,
+            origins,
+            limits,
+            max_session_queues,
+            keepalive,
+        } = self;
         let (end, down) = watch::channel(false);
         let service = Service {
             config,
@@ -186,6 +217,7 @@ impl<B: Backend> Broker<B> {
             origins,
             limits: Arc::new(limits),
             max_session_queues,
+            keepalive,
             down,
             records: Records::default(),
         };
@@ -255,6 +287,7 @@ struct Service<B> {
     origins: Arc<[Origin]>,
     limits: Arc<Limits>,
     max_session_queues: usize,
+    keepalive: Option<Keepalive>,
     down: watch::Receiver<bool>,
     records: Records,
 }
@@ -283,6 +316,9 @@ impl<B: Backend> Service<B> {
         peer: SocketAddr,
     ) -> io::Result<()> {
         configure(&socket)?;
+        if let Some(keepalive) = self.keepalive {
+            keepalive.enable(&socket)?;
+        }
         let mut limits = Limits::clone(&self.limits);
         let deadline = Instant::now() + limits.connect_timeout;
         // Boxed, so that an open connection does not reserve space for the handshakes.

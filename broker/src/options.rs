@@ -56,6 +56,10 @@ pub(crate) struct Options {
     /// End a session whose request waits this long for a full queue or for RabbitMQ
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     request_timeout: NonZeroU32,
+    /// Send TCP keepalive probes after this idle time, to detect a vanished client that has no
+    /// heart-beats [default: off]
+    #[arg(long, value_name = "SECONDS")]
+    tcp_keepalive: Option<NonZeroU32>,
     /// Which deviations from STOMP are accepted
     #[arg(long, value_enum, default_value_t)]
     dialect: DialectName,
@@ -144,6 +148,10 @@ impl Options {
             if self.require_subprotocol { Subprotocol::Required } else { Subprotocol::Optional };
         let max_connections = self.max_connections.get();
         Config { dialect, scheme, selectors, subprotocol, max_connections, ..Config::default() }
+    }
+
+    pub(crate) fn tcp_keepalive(&self) -> Option<Duration> {
+        self.tcp_keepalive.map(|seconds| Duration::from_secs(seconds.get().into()))
     }
 
     /// Returns the users of the in-memory backend, or `None` to accept any login.

@@ -3,6 +3,7 @@
 mod client;
 mod closing;
 mod handshake;
+mod keepalive;
 mod stream;
 mod tcp;
 mod tls;
@@ -12,6 +13,7 @@ mod websocket;
 pub(crate) use client::ClientTransport;
 pub(crate) use closing::{Closing, SHUTTING_DOWN};
 pub(crate) use handshake::accept;
+pub(crate) use keepalive::Keepalive;
 pub(crate) use stream::Stream;
 pub(crate) use tcp::{Tcp, configure};
 pub(crate) use tls::accept_tls;

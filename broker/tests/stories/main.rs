@@ -29,6 +29,7 @@ mod amqp_stalls;
 mod close_codes;
 mod fairness;
 mod isolation;
+mod keepalive;
 mod kubemq;
 mod load;
 mod logins;

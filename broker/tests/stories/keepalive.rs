@@ -1,0 +1,78 @@
+//! `--tcp-keepalive`, as the kernel reports it for the broker's sockets.
+
+#![cfg(target_os = "linux")]
+
+use core::net::SocketAddr;
+use std::fs;
+
+use tokio::net::TcpStream;
+use tokio::time::sleep;
+
+use crate::support::{BROKER_TURN, QUIET, spawn_broker, within};
+use crate::tls::{Folder, Identity};
+
+/// Returns the seconds until the next probe of a connection, or `None` if it has no keepalive timer.
+async fn next_probe(broker: SocketAddr, client: SocketAddr) -> Option<u64> {
+    let local = format!(":{:04X}", broker.port());
+    let remote = format!(":{:04X}", client.port());
+    // The table can skip a row while other tests open and close sockets.
+    loop {
+        for row in fs::read_to_string("/proc/net/tcp").unwrap().lines() {
+            let fields: Vec<_> = row.split_whitespace().collect();
+            if fields[1].ends_with(&local) && fields[2].ends_with(&remote) {
+                // The kind of timer, and its remaining time in hundredths of a second.
+                let remaining = fields[5].strip_prefix("02:")?;
+                return Some(u64::from_str_radix(remaining, 16).unwrap() / 100);
+            }
+        }
+        sleep(BROKER_TURN).await;
+    }
+}
+
+#[tokio::test]
+async fn option_applies_to_every_stomp_listener() {
+    let folder = Folder::new();
+    let identity = Identity::new();
+    let certificate = folder.file("both.pem", identity.chain() + &identity.key);
+    let listeners = ["--tcp", "0", "--ws", "0", "--tls", "0", "--wss", "0"];
+    let options = ["--tls-cert", &certificate, "--tcp-keepalive", "32767"];
+    let program = spawn_broker(&[&listeners[..], &options].concat());
+    for scheme in ["tcp", "ws", "tls", "wss"] {
+        let address = program.address(scheme);
+        let client = TcpStream::connect(address).await.unwrap();
+        let once_accepted = async {
+            loop {
+                match next_probe(address, client.local_addr().unwrap()).await {
+                    Some(seconds) => return seconds,
+                    None => sleep(BROKER_TURN).await,
+                }
+            }
+        };
+        let seconds = within(once_accepted).await;
+        assert!((32_700..=32_767).contains(&seconds), "{scheme}: {seconds}");
+    }
+    program.terminate();
+}
+
+#[tokio::test]
+async fn keepalive_is_off_by_default() {
+    let program = spawn_broker(&["--tcp", "0", "--log", "debug"]);
+    let address = program.address("tcp");
+    let client = TcpStream::connect(address).await.unwrap();
+    assert!(program.wait_for_stderr("accepted"));
+    // The broker sets the socket's options right after that log line.
+    sleep(QUIET).await;
+    assert_eq!(within(next_probe(address, client.local_addr().unwrap())).await, None);
+    drop(client);
+    program.terminate();
+}
+
+#[test]
+fn invalid_time_is_refused_at_startup_by_name() {
+    for seconds in ["0", "32768", "4294967295", "4294967296", "1.5", "60s"] {
+        let ended = spawn_broker(&["--tcp", "0", "--tcp-keepalive", seconds]).end();
+        assert!(!ended.is_success() && ended.stdout.is_empty(), "{seconds}");
+        let error = ended.stderr;
+        assert!(error.contains("--tcp-keepalive") && error.contains(seconds), "{error}");
+    }
+}
