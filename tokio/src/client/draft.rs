@@ -4,6 +4,7 @@ use stomp_proto::Headers;
 use stomp_proto::codec::ContentLength;
 
 use super::message::Message;
+use crate::task::Shared;
 use crate::task::call::OutgoingMessage;
 
 /// The headers that belong to the session of a received message. The core's `relay` omits the same.
@@ -36,8 +37,8 @@ const QUEUE_ARGUMENTS: [&str; 11] = [
     "x-stream-filter-size-bytes",
 ];
 
-/// The headers that apply only to the original message: its expiry, sender and deliveries.
-const ORIGINAL_HEADERS: [&str; 8] = [
+/// The headers that apply only to the original message: its expiry, sender, schedule and deliveries.
+const ORIGINAL_HEADERS: [&str; 9] = [
     "expiration",
     "expires",
     "user-id",
@@ -46,6 +47,7 @@ const ORIGINAL_HEADERS: [&str; 8] = [
     "x-acquired-count",
     "x-stream-offset",
     "scheduledJobId",
+    "_AMQ_SCHED_DELIVERY",
 ];
 
 /// The contents of a [`Send`](crate::Send) or a [`TransactionSend`](crate::TransactionSend).
@@ -75,10 +77,11 @@ impl Draft {
         }
     }
 
-    pub(super) fn forward(&mut self, original: &Message) {
+    pub(super) fn forward(&mut self, original: &Message, sender: &Shared) {
+        let is_same_broker = sender.has_same_broker(&original.shared);
         self.message.body = original.body().clone();
         self.forwarded = Some(Forwarded {
-            headers: forwardable(original.headers()),
+            headers: forwardable(original.headers(), &self.message.destination, is_same_broker),
             had_length: original.header("content-length").is_some(),
         });
     }
@@ -109,10 +112,17 @@ impl Draft {
     }
 }
 
-/// Copies the headers that are safe to send to another destination.
-fn forwardable(headers: Headers<'_>) -> Vec<(String, String)> {
+/// Copies the headers that are safe to send to `destination`.
+fn forwardable(
+    headers: Headers<'_>,
+    destination: &str,
+    is_same_broker: bool,
+) -> Vec<(String, String)> {
     // RabbitMQ also reads this header as `durable`, so `false` would declare an exclusive queue.
     let is_persistent = headers.get("persistent").as_deref() == Some("true");
+    // Artemis discards a message whose duplicate id the address has seen. A bridge to any other
+    // address or broker relies on that.
+    let is_returning = is_same_broker && has_been_at(headers, destination);
     let omitted: [&[&str]; 4] =
         [&SESSION_HEADERS, &QUEUE_FLAGS, &QUEUE_ARGUMENTS, &ORIGINAL_HEADERS];
     let mut copies = Vec::new();
@@ -120,6 +130,8 @@ fn forwardable(headers: Headers<'_>) -> Vec<(String, String)> {
         let name = header.name();
         let is_omitted = match &*name {
             "persistent" => !is_persistent,
+            "destination-type" => contradicts_prefix(&header.value(), destination),
+            "_AMQ_DUPL_ID" => is_returning,
             name => omitted.iter().any(|names| names.contains(&name)),
         };
         if !is_omitted {
@@ -127,6 +139,30 @@ fn forwardable(headers: Headers<'_>) -> Vec<(String, String)> {
         }
     }
     copies
+}
+
+/// On Artemis, `destination-type` overrides the prefix, so the wrong one loses the message. A name
+/// without a prefix can need the header.
+fn contradicts_prefix(destination_type: &str, destination: &str) -> bool {
+    match destination_type {
+        "MULTICAST" => destination.starts_with("/queue/"),
+        "ANYCAST" => destination.starts_with("/topic/"),
+        _ => false,
+    }
+}
+
+/// Returns whether `destination` is the address of a message, or its address before it expired or
+/// became a dead letter.
+fn has_been_at(headers: Headers<'_>, destination: &str) -> bool {
+    ["destination", "_AMQ_ORIG_ADDRESS"]
+        .into_iter()
+        .filter_map(|name| headers.get(name))
+        .any(|address| without_prefix(&address) == without_prefix(destination))
+}
+
+fn without_prefix(destination: &str) -> &str {
+    let name = destination.strip_prefix("/queue/").or_else(|| destination.strip_prefix("/topic/"));
+    name.unwrap_or(destination)
 }
 
 fn is_text(body: &[u8]) -> bool {

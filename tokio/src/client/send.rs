@@ -113,6 +113,15 @@ impl<'a> Send<'a> {
     /// | `expiration`, `expires` | The copy would expire. Set an expiry again if you want one. |
     /// | `user-id` | RabbitMQ ends the session if it names another user. |
     /// | `redelivered`, `x-delivery-count`, `x-acquired-count`, `x-stream-offset`, `scheduledJobId` | They describe the delivery of the original. |
+    /// | `_AMQ_SCHED_DELIVERY` | On Artemis it would override a new delay. |
+    /// | `destination-type`, if it is `MULTICAST` for `/queue/…` or `ANYCAST` for `/topic/…` | On Artemis it would override the prefix, and the copy would be lost. |
+    /// | `_AMQ_DUPL_ID`, if the copy returns to its address on the same broker | Artemis would discard the copy as a duplicate. |
+    ///
+    /// A copy returns to its address if you send it to the original's `destination` or
+    /// `_AMQ_ORIG_ADDRESS`, ignoring the prefixes `/queue/` and `/topic/`. The broker counts as the
+    /// same if this client received the message, or if neither client has a
+    /// [connector](crate::Config::connector) and their lists of addresses are equal apart from
+    /// credentials and query.
     ///
     /// [Malformed lines](Message::malformed_headers) are dropped. Every other header is copied,
     /// **including a token such as `authorization`**: use [`remove_header`](Self::remove_header) to
@@ -123,12 +132,18 @@ impl<'a> Send<'a> {
     /// [can refuse a copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes)
     /// of an AMQP producer's message, or one for a queue that has arguments.
     ///
-    /// A message keeps its type on ActiveMQ: `content-length` is written if the original had it, even
-    /// for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
-    /// [`content_length`](Self::content_length) overrides that.
+    /// **Artemis [can still confirm and discard a copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes).**
+    /// Set `destination-type` on it unless the broker is configured with those two prefixes. Remove
+    /// `_AMQ_DUPL_ID` if the message returns by way of another queue or a differently configured client.
+    ///
+    /// `content-length` is written if the original had it, even for an empty body. Otherwise it is
+    /// written only if the body is not UTF-8 or contains a NUL. [`content_length`](Self::content_length)
+    /// overrides that. So text stays text only on ActiveMQ Classic: Artemis delivers text with that
+    /// header, and the copy becomes bytes. On ActiveMQ Classic, the copy leaves its message group and
+    /// keeps `original-destination`.
     #[doc(alias = "relay")]
     pub fn forward(mut self, message: &Message) -> Self {
-        self.draft.forward(message);
+        self.draft.forward(message, self.shared);
         self
     }
 

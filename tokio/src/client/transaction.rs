@@ -202,7 +202,7 @@ impl TransactionSend<'_> {
     /// lists the headers that are left out.
     #[doc(alias = "relay")]
     pub fn forward(mut self, message: &Message) -> Self {
-        self.draft.forward(message);
+        self.draft.forward(message, &self.transaction.claim.shared);
         self
     }
 

@@ -1,4 +1,4 @@
-//! Server profiles. This is the only module that tests for a vendor's name, header or error text.
+//! Server profiles: identifies the server, and describes its quirks and error texts.
 
 mod errors;
 mod quirks;

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::call::{Call, Instruction, Key, Operation};
 use super::engine::{Engine, in_burst};
 use super::signals::Signals;
+use crate::address::Address;
 use crate::error::CallError;
 use crate::events::{ConnectionEvent, State};
 
@@ -23,6 +24,9 @@ pub(crate) struct Shared {
     pub(crate) state: watch::Receiver<State>,
     pub(crate) signals: Arc<Signals>,
     pub(crate) uses_receipts: bool,
+    /// The [location](Address::location) of each address, or `None` if a connector decides where
+    /// they lead.
+    pub(super) locations: Option<Vec<Address>>,
     pub(super) engine: Weak<Mutex<Engine>>,
     pub(super) timeout: Option<Duration>,
     pub(super) last_key: AtomicU64,
@@ -42,6 +46,12 @@ struct CancelGuard<'a> {
 }
 
 impl Shared {
+    /// Returns whether both clients are known to use the same broker.
+    pub(crate) fn has_same_broker(&self, other: &Self) -> bool {
+        core::ptr::eq(self, other)
+            || (self.locations.is_some() && self.locations == other.locations)
+    }
+
     /// Sends an instruction. If the connection task has ended, the instruction is dropped, which
     /// its caller sees as `Closed`.
     pub(crate) fn instruct(&self, instruction: Instruction) {

@@ -2,13 +2,17 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use stomp_broker::Protocol;
 use stomp_proto::codec::ContentLength;
 use stomp_tokio::AckMode::ClientIndividual;
-use stomp_tokio::{Client, Message, Subscription};
+use stomp_tokio::{Address, Client, Config, Message, Subscription};
+use tokio::net::TcpStream;
 
 use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session, fill};
+use crate::network::Upstream;
 use crate::reconnecting::queue_of_type;
 use crate::runner::run_only;
+use crate::server::Endpoint;
 use crate::server::Server::{self, ActiveMq, RabbitMq, StompBroker, Testing};
 
 const SERVERS: [Server; 4] = [Testing, StompBroker, RabbitMq, ActiveMq];
@@ -222,4 +226,40 @@ fn empty_copy_of_a_bytes_message_keeps_its_jms_type() {
         job.ack().await.unwrap();
         ensure_header(&only_copy(f, client, jobs).await?, "content-length", Some("0"))
     });
+}
+
+/// Clients without connectors need real sockets. stomp-broker passes the header on unchanged.
+#[tokio::test]
+async fn duplicate_id_is_omitted_only_between_clients_of_the_same_broker() {
+    let start = async || match Endpoint::InProcess(Protocol::WebSocket).start().await {
+        (_, Upstream::Tcp(address)) => address,
+        (_, Upstream::Memory(_)) => panic!("stomp-broker has a socket"),
+    };
+    let here = start().await;
+    let there = start().await;
+    let address = |text: &str| format!("ws://{text}").parse::<Address>().unwrap();
+    let same = Config::new(address(&format!("a:b@{here}/ws?token=1")));
+
+    let receiver = same.clone().connect().await.unwrap();
+    let mut originals = receiver.subscribe("/topic/a").await.unwrap();
+    receiver.send("/topic/a").header("_AMQ_DUPL_ID", "1").await.unwrap();
+    let original = originals.next().await.unwrap();
+
+    for (case, config, is_copied) in [
+        ("equal", same.clone(), false),
+        ("credentials and query", Config::new(address(&format!("c:d@{here}/ws?token=2"))), false),
+        ("neither", Config::new(address(&format!("{here}/ws"))), false),
+        ("port", Config::new(address(&format!("{there}/ws"))), true),
+        ("path", Config::new(address(&format!("{here}/other"))), true),
+        ("virtual host", Config::new(address(&format!("{here}/ws")).with_virtual_host("b")), true),
+        ("failover", same.clone().or(address(&format!("{there}/ws"))), true),
+        ("connector", same.connector(move |_| TcpStream::connect(there.clone())), true),
+    ] {
+        let sender = config.connect().await.unwrap();
+        let mut copies = sender.subscribe("/topic/a").await.unwrap();
+        sender.send("/topic/a").forward(&original).await.unwrap();
+        let copy = copies.next().await.unwrap();
+        assert_eq!(copy.header("_AMQ_DUPL_ID").is_some(), is_copied, "{case}");
+        sender.disconnect().await;
+    }
 }

@@ -18,9 +18,13 @@ struct Session {
 impl Session {
     /// Receives a MESSAGE with these additional header lines.
     async fn receive(headers: &str, body: &str) -> Self {
+        Self::receive_from("/a", headers, body).await
+    }
+
+    async fn receive_from(source: &str, headers: &str, body: &str) -> Self {
         let (client, _peer, mut connection) = start(config().receipts(false)).await;
-        let mut jobs = connection.confirm_subscribe(client.subscribe("/a")).await;
-        let head = "MESSAGE\nsubscription:1\nmessage-id:m\nack:m\ndestination:/a";
+        let mut jobs = connection.confirm_subscribe(client.subscribe(source)).await;
+        let head = format!("MESSAGE\nsubscription:1\nmessage-id:m\nack:m\ndestination:{source}");
         connection.write(&format!("{head}\n{headers}\n{body}\0")).await;
         let original = within_a_second(jobs.next()).await.unwrap();
         drop(jobs);
@@ -37,6 +41,19 @@ impl Session {
     async fn forwarded(&mut self) -> String {
         self.client.send("/b").forward(&self.original).await.unwrap();
         self.read_send().await
+    }
+
+    /// Forwards the message directly and in a transaction, and returns whether the copies have a header.
+    async fn copy_has(&mut self, destination: &str, name: &str) -> bool {
+        self.client.send(destination).forward(&self.original).await.unwrap();
+        let direct = self.connection.frame().await;
+        let transaction = self.client.begin().await.unwrap();
+        assert!(self.connection.frame().await.starts_with("BEGIN"));
+        transaction.send(destination).forward(&self.original).await.unwrap();
+        let transacted = self.connection.frame().await;
+        assert!(direct.starts_with("SEND") && transacted.starts_with("SEND"));
+        assert_eq!(header(&direct, name), header(&transacted, name));
+        header(&direct, name).is_some()
     }
 
     async fn read_send(&mut self) -> String {
@@ -58,7 +75,8 @@ async fn headers_keep_their_order_and_repeats_and_malformed_lines_are_dropped() 
 #[tokio::test(start_paused = true)]
 async fn headers_of_the_session_the_queue_and_the_delivery_are_omitted_and_documented() {
     const OMITTED: &str = "receipt transaction durable auto-delete exclusive expiration expires \
-        user-id redelivered x-delivery-count x-acquired-count x-stream-offset scheduledJobId";
+        user-id redelivered x-delivery-count x-acquired-count x-stream-offset scheduledJobId \
+        _AMQ_SCHED_DELIVERY";
     let arguments = argument_names(include_str!("../../../src/destination/queue.rs"));
     for name in OMITTED.split(' ').chain(arguments.iter().map(String::as_str)) {
         let mut session = Session::receive(&format!("{name}:true\na:1\n{name}:2\n"), "").await;
@@ -190,4 +208,74 @@ async fn transaction_follows_the_same_rules() {
     let id = header(&begin, "transaction").unwrap();
     let expected = format!("SEND\ndestination:/b\ntransaction:{id}\na:new\nc:3\n\njob");
     assert_eq!(connection.frame().await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn destination_type_is_omitted_only_if_it_contradicts_the_prefix() {
+    for (kind, destination, is_copied) in [
+        ("MULTICAST", "/queue/b", false),
+        ("ANYCAST", "/topic/b", false),
+        ("MULTICAST", "/topic/b", true),
+        ("ANYCAST", "/queue/b", true),
+        ("MULTICAST", "b", true),
+        ("ANYCAST", "b", true),
+        ("MULTICAST", "/queues/b", true),
+        ("ANYCAST", "/queue//topic/b", true),
+        ("warehouse", "/queue/b", true),
+    ] {
+        let mut session = Session::receive(&format!("destination-type:{kind}\n"), "").await;
+        let has_type = session.copy_has(destination, "destination-type").await;
+        assert_eq!(has_type, is_copied, "{kind} to {destination}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn duplicate_id_is_omitted_only_if_the_copy_returns_to_its_address() {
+    for (source, headers, destination, is_copied) in [
+        ("/queue/a", "", "/queue/a", false),
+        ("/queue/a", "", "a", false),
+        ("a", "", "/topic/a", false),
+        ("/topic/a", "", "/queue/a", false),
+        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:a\n", "/queue/a", false),
+        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:/queue/a\n", "a", false),
+        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:a\n", "/queue/DLQ", false),
+        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:a\n", "/queue/b", true),
+        ("/queue/a", "", "/queue/a.failed", true),
+        ("/queue/a", "", "/exchange/a", true),
+        ("/queue/a", "", "/queue//topic/a", true),
+    ] {
+        let headers = format!("_AMQ_DUPL_ID:1\n{headers}");
+        let mut session = Session::receive_from(source, &headers, "").await;
+        let has_id = session.copy_has(destination, "_AMQ_DUPL_ID").await;
+        assert_eq!(has_id, is_copied, "{source} to {destination}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn duplicate_id_is_copied_between_clients_with_connectors() {
+    let source = Session::receive("_AMQ_DUPL_ID:1\n", "").await;
+    let mut mirror = Session::receive("", "").await;
+    mirror.original = source.original;
+    assert!(mirror.copy_has("/a", "_AMQ_DUPL_ID").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn added_artemis_headers_are_always_sent() {
+    let headers = "destination-type:MULTICAST\n_AMQ_DUPL_ID:1\n_AMQ_SCHED_DELIVERY:2\n";
+    let mut session = Session::receive_from("/queue/a", headers, "").await;
+    let send = session.client.send("/queue/a").header("destination-type", "MULTICAST");
+    let send = send.forward(&session.original).header("_AMQ_DUPL_ID", "1");
+    send.header("_AMQ_SCHED_DELIVERY", "2").await.unwrap();
+    assert_eq!(
+        session.connection.frame().await,
+        format!("SEND\ndestination:/queue/a\n{headers}\n")
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_delay_replaces_the_schedule_and_other_artemis_headers_stay() {
+    let mut session = Session::receive("_AMQ_SCHED_DELIVERY:2\n_AMQ_LARGE_SIZE:9\n", "").await;
+    let sent =
+        session.sent(|send, original| send.forward(original).header("AMQ_SCHEDULED_DELAY", "5"));
+    assert_eq!(sent.await, "AMQ_SCHEDULED_DELAY:5\n_AMQ_LARGE_SIZE:9\n\n");
 }
