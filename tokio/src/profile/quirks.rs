@@ -29,6 +29,9 @@ pub(crate) struct Quirks {
     /// The length at which frames are split. Not every server reassembles them: ActiveMQ does not.
     #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "only WebSocket needs it"))]
     pub(crate) websocket_max_message_len: Option<usize>,
+    /// Whether it omits its heart-beat after any other output, even a WebSocket pong.
+    #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "only WebSocket needs it"))]
+    pub(crate) omits_heart_beat_after_pong: bool,
     /// Whether it can close a WebSocket without sending the ERROR of a refusal.
     pub(super) closes_websocket_silently: bool,
     /// The reason in the normal Close message that it sends when its handler of a session crashes.
@@ -107,6 +110,7 @@ pub(super) const GENERIC: Quirks = Quirks {
     needs_binary_type: false,
     has_known_errors: false,
     websocket_max_message_len: None,
+    omits_heart_beat_after_pong: false,
     closes_websocket_silently: false,
     websocket_crash_reason: None,
     keeps_transaction_ids: false,
@@ -133,6 +137,7 @@ pub(super) const RABBITMQ: Quirks = Quirks {
     profile: Profile::RabbitMq,
     name: Some("RabbitMQ"),
     has_known_errors: true,
+    omits_heart_beat_after_pong: true,
     closes_websocket_silently: true,
     websocket_crash_reason: Some("STOMP died"),
     opens_temp_queues: true,

@@ -9,6 +9,7 @@ use stomp_tokio::{Client, CloseReason, Config, EndReason, Failure, HeartBeat, Pr
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{WebSocketStream, accept_async};
 
 use crate::peer::{ACTIVEMQ, ARTEMIS, Peer, RABBITMQ, header, secs, within_a_second};
@@ -73,6 +74,55 @@ async fn pings_fill_the_gaps_between_slow_heart_beats() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_rabbitmq_that_sends_heart_beats_gets_heart_beats_instead_of_pings() {
+    const HIDDEN_RABBITMQ: &str = "session:session-0123456789abcdefghij_-\n";
+    let offer = |outgoing, incoming| plain().heart_beat(HeartBeat { outgoing, incoming });
+    let slow = || offer(0, 120_000);
+    for (config, server, accepted, pings, heart_beats) in [
+        (slow(), RABBITMQ, "1000,1000", 0, 10),
+        (slow(), HIDDEN_RABBITMQ, "1000,1000", 0, 10),
+        (slow().profile(Profile::RabbitMq), "", "1000,1000", 0, 10),
+        (offer(60_000, 120_000), RABBITMQ, "1000,1000", 0, 10),
+        (plain(), RABBITMQ, "0,0", 10, 0),
+        (offer(60_000, 0), RABBITMQ, "0,1000", 10, 3),
+        (with_heart_beats(), RABBITMQ, "0,0", 20, 0),
+        (slow().profile(Profile::Spring), RABBITMQ, "1000,1000", 10, 0),
+        (slow(), ACTIVEMQ, "1000,1000", 10, 0),
+        (slow(), "server:stomp-broker/0.1.6\n", "1000,1000", 10, 0),
+        (slow(), "", "1000,1000", 10, 0),
+    ] {
+        let case = format!("{config:?}, {server:?}, {accepted}");
+        let (_client, socket) = start(config, &format!("{server}heart-beat:{accepted}\n")).await;
+        let messages: Vec<_> =
+            socket.take_until(sleep(secs(205))).map(Result::unwrap).collect().await;
+        let (seen_pings, others): (Vec<_>, Vec<_>) =
+            messages.into_iter().partition(Message::is_ping);
+        assert_eq!(seen_pings.len(), pings, "{case}");
+        assert_eq!(others, vec![Message::text("\n"); heart_beats], "{case}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_session_stays_up_although_rabbitmq_omits_heart_beats_after_pongs() {
+    for seconds in [10, 21, 30, 45, 60, 120] {
+        let config = plain().heart_beat(HeartBeat::every(secs(seconds)));
+        let (client, mut socket) =
+            start(config, &format!("{RABBITMQ}heart-beat:1000,1000\n")).await;
+        // RabbitMQ checks twice per interval whether it has written anything.
+        for _ in 0..40 {
+            let input = socket.by_ref().take_until(sleep(secs(seconds) / 2));
+            let messages: Vec<_> = input.collect().await;
+            assert!(client.state().is_connected(), "{seconds} s");
+            if !messages.iter().flatten().any(Message::is_ping) {
+                socket.send("\n".into()).await.unwrap();
+            }
+        }
+        sleep(secs(3 * seconds)).await;
+        assert!(!client.state().is_connected(), "{seconds} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn ping_between_slow_heart_beats_needs_no_pong() {
     let config = plain().heart_beat(HeartBeat::every(secs(60)));
     let (client, mut socket) = start(config, "heart-beat:1000,1000\n").await;
@@ -88,7 +138,8 @@ async fn pong_is_no_heart_beat() {
     let config = plain().heart_beat(HeartBeat::every(secs(60)));
     let (client, socket) = start(config, "heart-beat:1000,1000\n").await;
     // Reading answers the pings.
-    tokio::spawn(socket.count());
+    let pings = socket.filter(|message| ready(message.as_ref().is_ok_and(Message::is_ping)));
+    let pongs = tokio::spawn(pings.count());
     let mut watch = client.watch();
     let state = timeout(secs(125), watch.wait_for(|state| !state.is_connected())).await;
     let failure = state.unwrap().unwrap().last_error.clone().unwrap();
@@ -96,6 +147,7 @@ async fn pong_is_no_heart_beat() {
         matches!(failure, Failure::Session { reason: CloseReason::PeerSilent, .. }),
         "{failure}"
     );
+    assert_eq!(pongs.await.unwrap(), 6);
 }
 
 #[tokio::test(start_paused = true)]

@@ -132,7 +132,7 @@ impl Connection {
         #[cfg(feature = "websocket")]
         if let Framing::WebSocket(socket) = &mut self.framing {
             socket.limit_messages(peer);
-            socket.ping_if_due(cx, agreed);
+            socket.keep_alive(cx, protocol, peer);
         }
     }
 

@@ -8,9 +8,9 @@ use std::io::{self, ErrorKind};
 
 use bytes::{Bytes, BytesMut};
 use futures_sink::Sink;
-use stomp_proto::{HeartBeatIntervals, Outbox};
+use stomp_proto::{Client, Outbox};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{self, Message};
@@ -25,7 +25,7 @@ use crate::transport::{Received, Transport, WebSocket};
 const READ_BUFFER_LEN: usize = 16 << 10;
 
 /// Servers and proxies commonly close a WebSocket after 50 or 60 idle seconds.
-const MAX_PING_INTERVAL: Duration = Duration::from_secs(20);
+const MAX_SILENCE: Duration = Duration::from_secs(20);
 
 pub(super) struct MonitoredWebSocket {
     inner: WebSocket<WebSocketStream<Observed>, Message>,
@@ -36,7 +36,8 @@ pub(super) struct MonitoredWebSocket {
     pong_timeout: Duration,
     /// The timeout for the oldest unanswered ping, if pings stand in for declined heart-beats.
     pong_deadline: Option<Pin<Box<Sleep>>>,
-    pings: Ticker,
+    /// Paces the pings, or the heart-beats that replace them.
+    ticker: Ticker,
     ping: Ping,
     secrets: Secrets,
 }
@@ -74,7 +75,7 @@ impl MonitoredWebSocket {
                 .saturating_mul(timing.timeout_intervals.max(1))
                 .saturating_add(timing.timeout_grace),
             pong_deadline: None,
-            pings: Ticker::default(),
+            ticker: Ticker::default(),
             ping: Ping::Idle,
             secrets,
         };
@@ -94,15 +95,27 @@ impl MonitoredWebSocket {
     }
 
     /// Sends pings in place of heart-beats that were not negotiated, and between slow ones.
-    pub(super) fn ping_if_due(&mut self, cx: &mut Context<'_>, agreed: HeartBeatIntervals) {
+    ///
+    /// A server whose pongs would displace its heart-beats gets heart-beats instead. The others keep
+    /// the pings, because a proxy that times each direction needs the pongs.
+    pub(super) fn keep_alive(
+        &mut self,
+        cx: &mut Context<'_>,
+        protocol: &mut Client<Instant>,
+        peer: &Peer,
+    ) {
+        let agreed = protocol.heart_beat();
         let declined = if agreed.incoming.is_none() { self.requested_interval } else { None };
         let period = match (declined, agreed.outgoing) {
-            (Some(interval), _) => interval.min(MAX_PING_INTERVAL),
-            (None, Some(interval)) if interval <= MAX_PING_INTERVAL => return,
-            (None, _) => MAX_PING_INTERVAL,
+            (Some(interval), _) => interval.min(MAX_SILENCE),
+            (None, Some(interval)) if interval <= MAX_SILENCE => return,
+            (None, _) => MAX_SILENCE,
         };
-        if self.pings.tick(cx, period) {
-            if self.ping == Ping::Idle {
+        if self.ticker.tick(cx, period) {
+            if agreed.incoming.is_some() && peer.endpoint().omits_heart_beat_after_pong {
+                // Queueing a heart-beat fails only when the session is ending.
+                let _: Result<(), _> = protocol.send_heart_beat();
+            } else if self.ping == Ping::Idle {
                 self.ping = Ping::Due;
             }
             if declined.is_some() {
