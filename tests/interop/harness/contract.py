@@ -55,7 +55,7 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, activemq: int, broker:
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
     """Runs the contract suite, and returns its table."""
-    out = _run_suite(urls, "--skip", "cluster::", "--skip", "crashes::", "--skip", "keeps_session")
+    out = _run_suite(urls, "--skip", "cluster::", "--skip", "crashes::", "--skip", "quiet::", "--skip", "keeps_session")
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
         out += _run_suite(urls, "keeps_session")

@@ -14,6 +14,7 @@ from harness.cluster import check_cluster
 from harness.commands import check_commands
 from harness.ports import Ports
 from harness.process import allow_many_files, ensure_servers_run, output_of
+from harness.quiet import check_quiet
 from harness.stories import attack, tell_stories
 from harness.table import table
 from harness.tls import check_tls
@@ -32,7 +33,7 @@ PLAYERS = 3
 
 # What a run checks in addition to the clients.
 QUICK_PARTS = ("broker", "tls", "commands", "contract", "recipes")
-PARTS = (*QUICK_PARTS, "chat", "crashes", "cluster")
+PARTS = (*QUICK_PARTS, "chat", "quiet", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
 
@@ -67,6 +68,8 @@ class Run:
         packages.update(name for client in clients for name in client.packages)
         if self._includes("chat"):
             packages.add("chromium")
+        if self._includes("quiet"):
+            packages.add("haproxy")
         install.apt(sorted(packages), may_install)
         install_rabbitmq()
         build_spring()
@@ -115,6 +118,8 @@ class Run:
                     contract.check_recipes(urls)
             if self._includes("chat"):
                 self._check_chat()
+            if self._includes("quiet"):
+                check_quiet(folder, ports, rabbit, classic, ours[0])
             if self._includes("crashes"):
                 contract.check_crashes(folder, ports)
             if any(result.failed for result in self.results + self.own_results):

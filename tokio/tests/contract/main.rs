@@ -33,6 +33,7 @@ mod delivery_limits;
 mod denied_queues;
 mod forwarding;
 mod odd_frames;
+mod quiet;
 mod spring_binary;
 mod spring_slow_reader;
 mod test_broker;

@@ -1,0 +1,36 @@
+"""Runs `tokio/tests/contract/quiet.rs` on each server and transport, and through a proxy."""
+
+import re
+from contextlib import ExitStack
+from pathlib import Path
+
+from harness.contract import SUITE, TIMEOUT, stomp_url
+from harness.ports import Ports
+from harness.process import ProcessError, output_of
+from peers.activemq import ActiveMq
+from peers.broker import Broker
+from peers.haproxy import haproxy
+from peers.rabbitmq import RabbitMq
+from peers.spring import spring
+
+
+def check_quiet(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, broker: Broker) -> None:
+    """Starts Spring and the proxies, and checks that no idle session ends."""
+    simple, relay = ports.take(), ports.take()
+    # The names are those of `Server::title` in the contract suite.
+    tcp = {"RabbitMQ": rabbit.tcp, "ActiveMQ": classic.tcp, "stomp-broker": broker.tcp}
+    websocket = {"RabbitMQ": rabbit.ws, "Spring": simple, "Spring relay": relay, "stomp-broker": broker.ws}
+    routes = [f"{server},TCP,{stomp_url(port)}" for server, port in tcp.items()]
+    with ExitStack() as servers:
+        servers.enter_context(spring(folder, simple))
+        servers.enter_context(spring(folder, relay, relay=rabbit.tcp))
+        for server, port in websocket.items():
+            proxy = servers.enter_context(haproxy(folder, ports.take(), port))
+            routes.append(f"{server},WebSocket,ws://guest:guest@127.0.0.1:{port}/ws")
+            routes.append(f"{server},HAProxy,ws://guest:guest@127.0.0.1:{proxy}/ws")
+        env = {"STOMP_QUIET_ROUTES": "\n".join(routes)}
+        status, out, err = output_of([*SUITE, "--show-output", "quiet::"], env, TIMEOUT)
+    summary = re.search("summary: (.*)", out)
+    if status != 0 or not summary:
+        raise ProcessError(f"the quiet sessions failed:\n{out}{err}")
+    print(f"ok    quiet  {rabbit.name}  {summary[1]}", flush=True)
