@@ -86,8 +86,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(5)));
     let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
+    let mut client = Client::new(config, Instant::now())?;
     // Like a TLS stream, a `BufWriter` holds bytes until it is flushed.
-    drive(&mut Client::new(config, Instant::now())?, BufWriter::new(socket), handle).await
+    drive(&mut client, BufWriter::new(socket), handle).await?;
+    // A session has a version once CONNECTED has arrived.
+    if client.version().is_none() {
+        return Err("the broker did not accept the connection".into());
+    }
+    Ok(())
 }
 
 fn handle(client: &mut Client<Instant>, event: Event) -> Result<(), RequestError> {

@@ -27,13 +27,13 @@ fn now() -> Duration {
 
 /// Sends each reading after the previous one is confirmed, and disconnects after the last.
 ///
-/// Returns the close reason and the first I/O error. `measure` and the methods of `reader` and
-/// `writer` must be cancel safe.
+/// Returns the close reason, the first I/O error, and whether CONNECTED arrived. `measure` and the
+/// methods of `reader` and `writer` must be cancel safe.
 async fn report(
     mut reader: impl Read,
     mut writer: impl Write,
     mut measure: impl AsyncFnMut() -> Option<Bytes>,
-) -> Result<(CloseReason, Option<ErrorKind>), RequestError> {
+) -> Result<(CloseReason, Option<ErrorKind>, bool), RequestError> {
     let heart_beat = HeartBeat::every(Duration::from_secs(5));
     let config = ClientConfig::new("/").heart_beat(heart_beat).limits(LIMITS);
     let mut client = Client::new(config, now())?;
@@ -46,7 +46,7 @@ async fn report(
             match event {
                 Event::Connected(_) | Event::Receipt(_) => may_send = true,
                 // A client has nothing to write after `Closed`.
-                Event::Closed(reason) => return Ok((reason, io_error)),
+                Event::Closed(reason) => return Ok((reason, io_error, client.version().is_some())),
                 _ => {}
             }
         }
@@ -125,10 +125,11 @@ async fn main() -> Result<(), std::boxed::Box<dyn core::error::Error>> {
         ticker.next().await;
         readings.next().map(Bytes::from)
     };
-    let (reason, error) = report(FromTokio::new(reader), FromTokio::new(writer), measure).await?;
+    let (reason, error, was_connected) =
+        report(FromTokio::new(reader), FromTokio::new(writer), measure).await?;
     if let (CloseReason::Lost, Some(error)) = (&reason, error) {
         std::eprintln!("I/O error: {error}");
     }
     std::println!("{reason}");
-    Ok(())
+    if was_connected { Ok(()) } else { Err("the broker did not accept the connection".into()) }
 }

@@ -62,6 +62,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             }
             handle(driver.session(), event)?;
         }
+        // A session has a version once CONNECTED has arrived.
+        if driver.session().version().is_none() {
+            return Err("the broker did not accept the connection".into());
+        }
         Ok(())
     })
 }

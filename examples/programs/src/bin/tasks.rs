@@ -28,5 +28,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             Next::Event(_) => {}
         }
     }
+    // A session has a version once CONNECTED has arrived.
+    if driver.session().version().is_none() {
+        return Err("the broker did not accept the connection".into());
+    }
     Ok(())
 }

@@ -26,7 +26,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let answer = response.headers().get("Sec-WebSocket-Protocol");
     // Heart-beats detect a dead broker on an idle connection.
     let heart_beat = HeartBeat { outgoing: 5_000, incoming: 5_000 };
-    let mut config = ClientConfig::new("localhost").heart_beat(heart_beat);
+    let mut config = ClientConfig::new("/").heart_beat(heart_beat);
     match verify(VersionSet::ALL, answer.and_then(|name| name.to_str().ok())) {
         // From here on, another version in CONNECTED is an error.
         Answer::Negotiated(version) => config = config.subprotocol(version),
@@ -49,6 +49,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
             Event::Closed(reason) => println!("{reason}"),
             _ => {}
         }
+    }
+    // A session has a version once CONNECTED has arrived.
+    if driver.session().version().is_none() {
+        return Err("the broker did not accept the connection".into());
     }
     Ok(())
 }

@@ -9,9 +9,10 @@ use stomp_test::peer::{
     CONNECTED, CloseKind, LIMIT, SESSION_STAGES, SessionStage, assert_ended, assert_reason,
     close_as, play, read_frame,
 };
-use stomp_test::process::Program;
+use stomp_test::process::{End, Program};
 
 use crate::limits::{close_kinds, reserve_files};
+use crate::login::{NO_SESSION, can_discard_input};
 
 const CLIENTS: [&str; 3] =
     [env!("CARGO_BIN_EXE_client"), env!("CARGO_BIN_EXE_smol"), env!("CARGO_BIN_EXE_by_hand")];
@@ -31,7 +32,7 @@ fn client_disconnects_when_its_message_is_confirmed() {
         socket.write_all(b"RECEIPT\nreceipt-id:2\n\n\0").unwrap();
         assert_eq!(socket.read(&mut [0]).unwrap(), 0, "{path}");
         drop(socket);
-        assert_eq!(close_reason(program), "disconnected", "{path}");
+        assert_eq!(close_reason(&program.end(), true), "disconnected", "{path}");
     }
 }
 
@@ -49,7 +50,7 @@ fn sensor_sends_each_reading_after_a_receipt_and_heart_beats_in_between() {
         }
         write!(socket, "RECEIPT\nreceipt-id:{receipt}\n\n\0").unwrap();
     }
-    assert_eq!(close_reason(program), "disconnected");
+    assert_eq!(close_reason(&program.end(), true), "disconnected");
 }
 
 /// The broker keeps its socket open, so only the program's timer can end it.
@@ -62,7 +63,7 @@ fn client_ends_when_the_broker_reports_an_error() {
         (program, socket)
     });
     for (program, mut socket) in running {
-        assert_eq!(close_reason(program), r#"broker reported "no""#);
+        assert_eq!(close_reason(&program.end(), false), r#"broker reported "no""#);
         assert_ended(&mut socket);
     }
 }
@@ -89,18 +90,27 @@ fn run(path: &str, stage: SessionStage, how: CloseKind) {
     }
     play(&mut socket, stage).unwrap();
     let open_socket = close_as(socket, how).unwrap();
-    assert_reason(&close_reason(program), stage, how, &format!("{path}, {stage:?}, {how:?}"));
+    let end = program.end();
+    let had_session = if stage == SessionStage::Connected && can_discard_input(how) {
+        end.is_success()
+    } else {
+        stage >= SessionStage::Connected
+    };
+    let reason = close_reason(&end, had_session);
+    assert_reason(&reason, stage, how, &format!("{path}, {stage:?}, {how:?}"));
     if let Some(mut socket) = open_socket {
         assert_ended(&mut socket);
     }
 }
 
-/// Returns the line that the program printed. A lost connection must also show its I/O error.
-fn close_reason(program: Program) -> String {
-    let end = program.end();
+/// Returns the line that the program printed. A lost connection must also show its I/O error, and
+/// only a program that had no session fails.
+fn close_reason(end: &End, had_session: bool) -> String {
     let [reason] = &end.stdout[..] else { panic!("{end:?}") };
     let is_lost = *reason == CloseReason::Lost.to_string();
-    assert_eq!((end.status, !end.stderr.is_empty()), (Some(0), is_lost), "{end:?}");
+    let (status, failure) = if had_session { (0, "") } else { (1, NO_SESSION) };
+    let Some(io_error) = end.stderr.strip_suffix(failure) else { panic!("{end:?}") };
+    assert_eq!((end.status, !io_error.is_empty()), (Some(status), is_lost), "{end:?}");
     reason.clone()
 }
 

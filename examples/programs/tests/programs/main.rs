@@ -12,7 +12,9 @@ mod gateway_unsubscribe;
 mod hello;
 mod library;
 mod listed;
+mod login;
 mod quorum;
+mod rabbitmq;
 // It counts file descriptors and threads in /proc.
 #[cfg(target_os = "linux")]
 mod server;

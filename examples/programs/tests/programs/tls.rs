@@ -9,6 +9,8 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use stomp_test::peer::{LIMIT, read_frame};
 use stomp_test::process::Program;
 
+use crate::login::{assert_refused, refuse};
+
 #[test]
 fn session_ends_with_close_notify() {
     let (program, mut stream) = start("127.0.0.1");
@@ -28,6 +30,13 @@ fn session_ends_with_close_notify() {
 }
 
 #[test]
+fn refused_login_is_reported() {
+    let (program, stream) = start("127.0.0.1");
+    refuse(stream);
+    assert_refused(program, "tls");
+}
+
+#[test]
 fn wrong_certificate_name_is_reported() {
     let (program, mut stream) = start("other.example");
     read_frame(&mut stream).unwrap_err();
@@ -38,8 +47,10 @@ fn wrong_certificate_name_is_reported() {
 /// Starts the program against a broker whose certificate is trusted and has this name.
 #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
 fn start(name: &str) -> (Program, StreamOwned<ServerConnection, TcpStream>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port().to_string();
     let identity = rcgen::generate_simple_self_signed([name.into()]).unwrap();
-    let ca_file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.pem"));
+    let ca_file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ca-{port}.pem"));
     std::fs::write(&ca_file, identity.cert.pem()).unwrap();
     let key = identity.signing_key.serialize_der().try_into().unwrap();
     let config =
@@ -50,8 +61,6 @@ fn start(name: &str) -> (Program, StreamOwned<ServerConnection, TcpStream>) {
             .with_single_cert(vec![identity.cert.der().clone()], key)
             .unwrap();
 
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port().to_string();
     let mut command = Command::new(env!("CARGO_BIN_EXE_tls"));
     let program = Program::run(command.args(["127.0.0.1", &port]).arg(ca_file));
     let socket = listener.accept().unwrap().0;

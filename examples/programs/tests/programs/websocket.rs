@@ -10,6 +10,7 @@ use tungstenite::http::HeaderValue;
 use tungstenite::{Message, WebSocket, accept_hdr};
 
 use crate::limits::close_kinds;
+use crate::login::{NO_SESSION, can_discard_input};
 use stomp_test::peer::{CloseKind, LIMIT, assert_ended, close_as};
 use stomp_test::process::{End, Program};
 
@@ -63,7 +64,7 @@ fn websocket_client_closes_after_an_error() {
     assert!(matches!(broker.read(), Ok(Message::Close(_))));
     let _ = broker.flush();
     drop(broker);
-    assert_prints(&program.end(), &[r#"broker reported "no""#], "an ERROR");
+    assert_prints(&program.end(), false, &[r#"broker reported "no""#], "an ERROR");
 }
 
 #[test]
@@ -78,7 +79,7 @@ fn websocket_client_reports_a_version_that_differs_from_the_subprotocol() {
         broker.get_mut().shutdown(Shutdown::Write).unwrap();
     }
     let end = program.end();
-    assert_eq!((end.status, end.stdout.len()), (Some(0), 1), "{end:?}");
+    assert_eq!((end.status, end.stdout.len()), (Some(1), 1), "{end:?}");
     assert!(
         end.stdout[0].starts_with("protocol error: ") && end.stdout[0].contains("1.2"),
         "{end:?}"
@@ -134,18 +135,25 @@ fn run(stage: SessionStage, how: CloseKind) {
     };
     let open_socket = close_as(socket, how).unwrap();
     let end = program.end();
+    let had_session = if stage == SessionStage::Connected && can_discard_input(how) {
+        end.is_success()
+    } else {
+        stage >= SessionStage::Connected
+    };
     match how {
         _ if stage == SessionStage::Accepted => {
             assert_eq!((end.status, end.stdout.len()), (Some(1), 0), "{case}: {end:?}");
             assert!(!end.stderr.is_empty(), "{case}");
         }
         CloseKind::Silence if stage < SessionStage::Connected => {
-            assert_prints(&end, &[&CloseReason::TimedOut.to_string()], &case);
+            assert_prints(&end, had_session, &[&CloseReason::TimedOut.to_string()], &case);
         }
-        CloseKind::Silence => assert_prints(&end, &[&CloseReason::PeerSilent.to_string()], &case),
+        CloseKind::Silence => {
+            assert_prints(&end, had_session, &[&CloseReason::PeerSilent.to_string()], &case);
+        }
         // A WebSocket that ends without a Close frame counts as lost.
         CloseKind::Close | CloseKind::Reset | CloseKind::HalfClose => {
-            assert_prints(&end, &[LOST], &case);
+            assert_prints(&end, had_session, &[LOST], &case);
         }
     }
     if let Some(mut socket) = open_socket {
@@ -161,7 +169,8 @@ fn run_close_frame(stage: SessionStage) {
     // If the Close arrives before CONNECT or SUBSCRIBE is written, that write fails.
     let has_output = matches!(stage, SessionStage::Upgraded | SessionStage::Connected);
     let reasons: &[&str] = if has_output { &[EOF, LOST] } else { &[EOF] };
-    assert_prints(&program.end(), reasons, &format!("{stage:?}, a Close frame"));
+    let had_session = stage >= SessionStage::Connected;
+    assert_prints(&program.end(), had_session, reasons, &format!("{stage:?}, a Close frame"));
     assert_ended(broker.get_mut());
 }
 
@@ -170,6 +179,7 @@ fn play(broker: &mut WebSocket<TcpStream>, stage: SessionStage) {
     if stage >= SessionStage::ConnectRead {
         let connect = read_frame(broker);
         assert!(connect.starts_with("CONNECT\n"), "{connect:?}");
+        assert!(connect.contains("\nhost:/\n"), "{connect:?}");
     }
     if stage >= SessionStage::Connected {
         broker.send(Message::text(CONNECTED)).unwrap();
@@ -193,9 +203,11 @@ fn read_frame(broker: &mut WebSocket<TcpStream>) -> String {
     }
 }
 
-/// Asserts that the program printed one of these reasons and nothing else.
-fn assert_prints(end: &End, reasons: &[&str], case: &str) {
-    assert_eq!((end.status, end.stderr.as_str()), (Some(0), ""), "{case}");
+/// Asserts that the program printed one of these reasons and nothing else, and that it failed only
+/// if it had no session.
+fn assert_prints(end: &End, had_session: bool, reasons: &[&str], case: &str) {
+    let expected = if had_session { (Some(0), "") } else { (Some(1), NO_SESSION) };
+    assert_eq!((end.status, end.stderr.as_str()), expected, "{case}");
     let [reason] = &end.stdout[..] else { panic!("{case}: {:?}", end.stdout) };
     assert!(reasons.contains(&reason.as_str()), "{case}: {reason}");
 }

@@ -1,0 +1,57 @@
+//! A client whose login is refused shows the reason and fails. The modules `tls` and `websocket` test
+//! the two clients that need another transport.
+
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::process::{Command, Stdio};
+
+use stomp_test::peer::{CloseKind, LIMIT, read_frame};
+use stomp_test::process::Program;
+
+/// The last line on standard error of a client that never got a session.
+pub(crate) const NO_SESSION: &str = "Error: \"the broker did not accept the connection\"\n";
+
+#[test]
+fn every_tcp_client_reports_a_refused_login() {
+    for path in [
+        env!("CARGO_BIN_EXE_by_hand"),
+        env!("CARGO_BIN_EXE_client"),
+        env!("CARGO_BIN_EXE_embassy"),
+        env!("CARGO_BIN_EXE_library"),
+        env!("CARGO_BIN_EXE_smol"),
+        env!("CARGO_BIN_EXE_tasks"),
+        env!("CARGO_BIN_EXE_threads"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let program = Program::run(Command::new(path).arg(address).stdin(Stdio::null()));
+        let (socket, _) = listener.accept().unwrap();
+        socket.set_read_timeout(Some(LIMIT)).unwrap();
+        refuse(socket);
+        assert_refused(program, path);
+    }
+}
+
+/// Answers CONNECT with an ERROR, and closes the connection.
+pub(crate) fn refuse(mut stream: impl Read + Write) {
+    let connect = read_frame(&mut stream).unwrap();
+    assert!(connect.starts_with("CONNECT\n") && connect.contains("\nhost:/\n"), "{connect:?}");
+    stream.write_all(b"ERROR\nmessage:Bad CONNECT\n\nAccess refused\0").unwrap();
+}
+
+pub(crate) fn assert_refused(program: Program, name: &str) {
+    let end = program.end();
+    assert_eq!(end.status, Some(1), "{name}: {end:?}");
+    let output = end.stdout.concat() + &end.stderr;
+    assert!(output.contains("Bad CONNECT"), "{name}: {end:?}");
+    // The example library's error type has only the `message` header.
+    if name != env!("CARGO_BIN_EXE_library") {
+        assert!(output.contains("Access refused"), "{name}: {end:?}");
+    }
+}
+
+/// Returns whether the program can miss a frame that was written just before this close. A close with
+/// unread input is a reset too, and only Linux is known to deliver what arrived before a reset.
+pub(crate) fn can_discard_input(how: CloseKind) -> bool {
+    !cfg!(target_os = "linux") && matches!(how, CloseKind::Close | CloseKind::Reset)
+}
