@@ -1,11 +1,13 @@
 //! Creates, resumes and deletes a durable subscription on ActiveMQ Classic.
-#![expect(clippy::print_stdout, reason = "shows the result")]
-use stomp_tokio::{Config, ContentLength};
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
+use stomp_tokio::{Address, Config, ContentLength};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let url = std::env::args().nth(1).unwrap_or("stomp://localhost".to_owned());
-    let client = Config::recommended(url.parse()?).header("client-id", "reader").connect().await?;
+    let address: Address = url.parse()?;
+    eprintln!("waiting for the broker at {address}");
+    let client = Config::recommended(address).header("client-id", "reader").connect().await?;
     let key = "activemq.subscriptionName";
     let name = "news";
     client.subscribe("/topic/news").header(key, name).await?.unsubscribe().await?;

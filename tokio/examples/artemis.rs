@@ -1,11 +1,13 @@
 //! Passes a message through an anycast queue on Artemis.
-#![expect(clippy::print_stdout, reason = "shows the result")]
-use stomp_tokio::{AckMode, Config};
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
+use stomp_tokio::{AckMode, Address, Config};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let url = std::env::args().nth(1).unwrap_or("stomp://localhost".to_owned());
-    let client = Config::recommended(url.parse()?).connect().await?;
+    let address: Address = url.parse()?;
+    eprintln!("waiting for the broker at {address}");
+    let client = Config::recommended(address).connect().await?;
     let send = client.send("orders").header("destination-type", "ANYCAST");
     send.header("persistent", "true").body("order 1").await?;
 

@@ -1,11 +1,13 @@
 //! Does one job, and leaves all later ones in the queue.
-#![expect(clippy::print_stdout, reason = "shows the result")]
-use stomp_tokio::{AckMode, Client, Config, Error, Message, Subscription};
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
+use stomp_tokio::{AckMode, Address, Client, Config, Error, Message, Subscription};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
-    let client = Config::recommended(url.parse()?).connect().await?;
+    let address: Address = url.parse()?;
+    eprintln!("waiting for the broker at {address}");
+    let client = Config::recommended(address).connect().await?;
     client.send("/queue/tasks").body("task 1").await?;
 
     let mut jobs = subscribe(&client, "/queue/tasks").await?;

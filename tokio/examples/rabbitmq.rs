@@ -1,11 +1,13 @@
 //! Passes a persistent message through a RabbitMQ queue.
-#![expect(clippy::print_stdout, reason = "shows the result")]
-use stomp_tokio::{AckMode, Config};
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
+use stomp_tokio::{AckMode, Address, Config};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
-    let client = Config::recommended(url.parse()?).connect().await?;
+    let address: Address = url.parse()?;
+    eprintln!("waiting for the broker at {address}");
+    let client = Config::recommended(address).connect().await?;
     client.send("/queue/orders").header("persistent", "true").body("order 1").await?;
 
     let mut orders =

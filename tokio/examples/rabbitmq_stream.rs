@@ -1,13 +1,15 @@
 //! Reads a RabbitMQ stream up to the message `end`, and resumes after each reconnect.
-#![expect(clippy::print_stdout, reason = "shows the result")]
-use stomp_tokio::{Client, Config, Message};
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
+use stomp_tokio::{Address, Client, Config, Message};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
-    let client = Config::recommended(url.parse()?).connect().await?;
+    let address: Address = url.parse()?;
+    eprintln!("waiting for the broker at {address}");
+    let client = Config::recommended(address).connect().await?;
     for body in ["one", "two", "end"] {
         client.send("/queue/log").header("x-queue-type", "stream").body(body).await?;
     }

@@ -1,13 +1,15 @@
 //! Prints messages until the broker refuses the login of a reconnect.
-#![expect(clippy::print_stdout, reason = "shows the result")]
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
 use std::io::ErrorKind;
 
-use stomp_tokio::{CloseReason, Config, ConnectError, Failure, State};
+use stomp_tokio::{Address, CloseReason, Config, ConnectError, Failure, State};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
-    let client = Config::recommended(url.parse()?).connect().await?;
+    let address: Address = url.parse()?;
+    eprintln!("waiting for the broker at {address}");
+    let client = Config::recommended(address).connect().await?;
     let watcher = client.clone();
     tokio::spawn(async move {
         if watcher.watch().wait_for(login_is_refused).await.is_ok() {

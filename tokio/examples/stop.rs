@@ -1,8 +1,8 @@
 //! Works on jobs until Ctrl-C, and then finishes those that it has received.
-#![expect(clippy::print_stdout, reason = "shows the result")]
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
 use std::time::Duration;
 
-use stomp_tokio::{AckMode, Client, Config, Message};
+use stomp_tokio::{AckMode, Address, Client, Config, Message};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -10,7 +10,9 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 async fn main() -> Result<(), Error> {
     let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
     let queue = std::env::args().nth(2).unwrap_or("/queue/jobs".to_owned());
-    let client = Config::recommended(url.parse()?).connect().await?;
+    let address: Address = url.parse()?;
+    eprintln!("waiting for the broker at {address}");
+    let client = Config::recommended(address).connect().await?;
     work(client, &queue, tokio::signal::ctrl_c()).await
 }
 

@@ -5,6 +5,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 
+#[path = "readme/connecting.rs"]
+mod connecting;
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/last_job.rs"]
 mod last_job;
