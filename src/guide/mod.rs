@@ -20,20 +20,44 @@
 //! out by hand, so that you can see what is on the wire.
 
 // The tests of examples/programs check that each page shows the programs that the tests run.
+//
+// A page links to another by its file, for readers of the repository. The first definition of a link
+// counts, so the doc comments below replace those links for rustdoc.
 
+/// [a-slow-handler-gets-handled-messages-again]: crate::guide::pitfalls#a-slow-handler-gets-handled-messages-again
+/// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
+/// [errors-page]: crate::guide::errors
+/// [loops-page]: crate::guide::loops
+/// [pitfalls-page]: crate::guide::pitfalls
+/// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
+/// [the-receipt-of-an-ack-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive
+/// [the-standby-gets-jobs-out-of-order]: crate::guide::pitfalls#the-standby-gets-jobs-out-of-order
+/// [threads-page]: crate::guide::threads
+///
 #[cfg(any(doc, doctest))]
 #[doc = include_str!("client.md")]
 pub mod client {}
 
+/// [a-server-on-tokio]: crate::guide::loops#a-server-on-tokio
+/// [gateway-page]: crate::guide::gateway
+/// [store-page]: crate::guide::store
+/// [time]: crate::guide::client#time
+///
 #[cfg(any(doc, doctest))]
 #[doc = include_str!("broker.md")]
 pub mod broker {}
 
+/// [client-page]: crate::guide::client
+///
 #[cfg(any(doc, doctest))]
 #[doc = include_str!("embedded.md")]
 pub mod embedded {}
 
 // The programs of these pages need a peer and other crates, so they are not doc tests.
+/// [disconnecting]: crate::guide::client#disconnecting
+/// [embassy-page]: crate::guide::embassy
+/// [websocket-page]: crate::guide::websocket
+///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("loops.md")]
 pub mod loops {}
@@ -46,22 +70,40 @@ pub mod websocket {}
 #[doc = include_str!("threads.md")]
 pub mod threads {}
 
+/// [an-asynchronous-store]: crate::guide::broker#an-asynchronous-store
+///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("store.md")]
 pub mod store {}
 
+/// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
+/// [the-receipt-of-an-ack-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive
+///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("gateway.md")]
 pub mod gateway {}
 
+/// [embedded-page]: crate::guide::embedded
+///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("embassy.md")]
 pub mod embassy {}
 
+/// [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
+/// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
+/// [an-ack-removes-another-subscriptions-messages]: crate::guide::pitfalls#an-ack-removes-another-subscriptions-messages
+/// [errors-page]: crate::guide::errors
+/// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
+/// [the-receipt-of-a-send-in-a-transaction-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-a-send-in-a-transaction-does-not-arrive
+/// [the-receipt-of-an-ack-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive
+/// [the-standby-gets-jobs-out-of-order]: crate::guide::pitfalls#the-standby-gets-jobs-out-of-order
+///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("library.md")]
 pub mod library {}
 
+/// [disconnecting]: crate::guide::client#disconnecting
+///
 #[cfg(any(doc, doctest))]
 #[doc = include_str!("errors.md")]
 pub mod errors {}

@@ -68,7 +68,7 @@ fn links_are_found_in_doc_comments_but_not_in_code() {
 }
 
 /// Returns the Markdown of a page, or of the doc comments of a source file.
-fn documentation(file: &Path, text: &str) -> String {
+pub(crate) fn documentation(file: &Path, text: &str) -> String {
     if file.extension().is_some_and(|extension| extension == "md") {
         return text.to_owned();
     }
@@ -90,7 +90,7 @@ fn check(package: &Path, link: &str) -> Option<bool> {
 }
 
 /// Returns the Markdown file that rustdoc shows at `path`.
-fn page_of(package: &Path, path: &str) -> Option<PathBuf> {
+pub(crate) fn page_of(package: &Path, path: &str) -> Option<PathBuf> {
     let page = |package: &Path, name: &str| package.join(format!("src/guide/{name}.md"));
     if let Some(rest) = path.strip_prefix(PUBLISHED_GUIDE) {
         return Some(page(&root(), rest.split('/').next()?));

@@ -4,6 +4,7 @@
 
 mod clauses;
 mod guide_links;
+mod page_links;
 mod paths;
 mod states;
 
@@ -256,14 +257,20 @@ fn rows<'a>(page: &'a str, header: &[&str]) -> Vec<Vec<&'a str>> {
         .collect()
 }
 
-/// Returns the links in these files and directories whose target is missing or outside them.
+/// Returns the links in these files and directories whose target is missing or outside them. A link
+/// that rustdoc replaces is only for the repository, so it may lead anywhere in that.
 fn dead_links(within: &[PathBuf]) -> Vec<String> {
     let pages: Vec<_> = within.iter().flat_map(|path| files(path, "md")).collect();
     assert!(!pages.is_empty(), "no page in {within:?}");
     let mut dead = Vec::new();
     for page in pages {
-        for link in links(&read(&page)).filter(|link| !resolves(&page, link, within)) {
-            dead.push(format!("{}: {link}", page.display()));
+        let replaced = page_links::replaced_in_rustdoc(&page);
+        for link in links(&read(&page)) {
+            let is_replaced = replaced.iter().any(|target| target == link);
+            let within = if is_replaced { &[root()] } else { within };
+            if !resolves(&page, link, within) {
+                dead.push(format!("{}: {link}", page.display()));
+            }
         }
     }
     dead

@@ -1,5 +1,7 @@
-// The first definition of a link counts, so this replaces the README's link to the published docs.
-#![doc = "[servers' pitfalls]: crate::guide::pitfalls\n"]
+// The first definition of a link counts, so these replace the README's links to the pitfalls.
+//! [servers' pitfalls]: crate::guide::pitfalls
+//! [pitfalls-page]: crate::guide::pitfalls
+//!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -33,8 +35,42 @@ mod client;
 #[cfg(feature = "testing")]
 pub mod testing;
 
+// A page links to another by its file, for readers of the repository. The first definition of a link
+// counts, so the doc comments below replace those links for rustdoc.
+/// [a-commit-applies-the-acks-of-another-transaction]: crate::guide::pitfalls#a-commit-applies-the-acks-of-another-transaction
+/// [a-forwarded-message-is-refused-or-its-copy-vanishes]: crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes
+/// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack
+/// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
+/// [a-shared-topic-subscription-is-refused]: crate::guide::pitfalls#a-shared-topic-subscription-is-refused
+/// [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
+/// [a-worker]: crate#a-worker
+/// [a-worker-skips-jobs-and-no-other-worker-gets-them]: crate::guide::pitfalls#a-worker-skips-jobs-and-no-other-worker-gets-them
+/// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
+/// [an-idle-connection-is-closed]: crate::guide::pitfalls#an-idle-connection-is-closed
+/// [every-reconnect-fails-because-the-login-is-missing]: crate::guide::pitfalls#every-reconnect-fails-because-the-login-is-missing
+/// [pitfalls-page]: crate::guide::pitfalls
+/// [servers-page]: crate::guide::servers
+/// [spring-disconnects-a-slow-subscriber]: crate::guide::pitfalls#spring-disconnects-a-slow-subscriber
+/// [stopping-after-a-job]: crate::guide::servers#stopping-after-a-job
+/// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
+/// [unsubscribing-loses-messages]: crate::guide::pitfalls#unsubscribing-loses-messages
+/// [updates-are-missed-after-a-reconnect]: crate::guide::pitfalls#updates-are-missed-after-a-reconnect
+///
 #[doc = include_str!("guide/guide.md")]
 pub mod guide {
+    /// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack
+    /// [a-queue-behaves-like-a-topic]: crate::guide::pitfalls#a-queue-behaves-like-a-topic
+    /// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
+    /// [a-reply-or-a-topic-message-ends-the-session-while-a-node-is-down]: crate::guide::pitfalls#a-reply-or-a-topic-message-ends-the-session-while-a-node-is-down
+    /// [a-worker]: crate#a-worker
+    /// [acknowledgements-and-aborts-have-no-effect]: crate::guide::pitfalls#acknowledgements-and-aborts-have-no-effect
+    /// [an-abort-does-not-return-an-acknowledged-message]: crate::guide::pitfalls#an-abort-does-not-return-an-acknowledged-message
+    /// [ending-a-subscription-without-receiving-another-job]: crate::guide::pitfalls#ending-a-subscription-without-receiving-another-job
+    /// [messages-are-reordered-or-the-first-reply-is-missed]: crate::guide::pitfalls#messages-are-reordered-or-the-first-reply-is-missed
+    /// [pitfalls-page]: crate::guide::pitfalls
+    /// [spring-refuses-a-frame-after-the-call-has-succeeded]: crate::guide::pitfalls#spring-refuses-a-frame-after-the-call-has-succeeded
+    /// [transactions-fill-activemqs-heap]: crate::guide::pitfalls#transactions-fill-activemqs-heap
+    ///
     #[doc = include_str!("guide/servers.md")]
     pub mod servers {}
 

@@ -89,7 +89,8 @@ fn the_pages_show_the_examples_verbatim() {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").read_dir().unwrap();
     let examples: Vec<_> =
         files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
-    assert_eq!(pages.matches("```rust").count(), examples.len());
+    // The other blocks run as doc tests.
+    assert_eq!(pages.matches("```rust,").count(), examples.len());
     for example in examples {
         let lines = example.split_inclusive('\n').filter(|line| !line.starts_with("#![expect"));
         assert!(pages.contains(&lines.collect::<String>()), "{example}");

@@ -1,0 +1,153 @@
+//! Checks that the pages that rustdoc includes can also be read as files.
+//!
+//! A link between them has two definitions: a relative path in the page, and a path for rustdoc in the
+//! doc comment before its `include_str!`.
+
+use std::path::{Path, PathBuf};
+
+use crate::guide_links::{documentation, page_of};
+use crate::{files, link_targets, links, prose, read, root};
+
+/// The source files that include pages, each after its package.
+const SOURCES: [(&str, &str); 3] =
+    [("", "src/guide/mod.rs"), ("tokio", "src/lib.rs"), ("tokio", "src/testing.rs")];
+
+#[test]
+fn links_between_pages_lead_to_the_same_heading_in_files_and_in_rustdoc() {
+    for page in pages() {
+        assert_eq!(page.faulty_links(), [""; 0], "{}", page.path.display());
+    }
+}
+
+#[test]
+fn every_guide_page_is_checked() {
+    let pages = pages();
+    for folder in ["src/guide", "tokio/src/guide"] {
+        for path in files(&root().join(folder), "md") {
+            assert!(pages.iter().any(|page| page.path == path), "{}", path.display());
+        }
+    }
+}
+
+#[test]
+fn a_link_that_differs_or_works_in_only_one_place_is_reported() {
+    let linked = "[text][a]\n\n[a]: client.md#time";
+    for (text, comment, expected) in [
+        (linked, "[a]: crate::guide::client#time", None),
+        ("[item](crate::Client), [heading](#time)", "", None),
+        (linked, "[a]: crate::guide::client#disconnecting", Some("a")),
+        (linked, "[a]: crate::guide::broker#time", Some("a")),
+        (linked, "", Some("client.md#time")),
+        ("", "[a]: crate::guide::client#time", Some("a")),
+        ("[text][a]", "", Some("a")),
+        ("[text](client.md)", "", Some("client.md")),
+        ("[text](crate::guide::client)", "", Some("crate::guide::client")),
+    ] {
+        let path = root().join("src/guide/loops.md");
+        let page = Page { package: root(), path, text: text.into(), comment: comment.into() };
+        assert_eq!(page.faulty_links(), expected.as_slice(), "{text:?} with {comment:?}");
+    }
+}
+
+/// Only rustdoc assumes that a block without a language is Rust.
+#[test]
+fn every_code_block_names_its_language() {
+    for page in pages() {
+        for block in page.text.split("```").skip(1).step_by(2) {
+            let language = block.split([',', '\n']).next().unwrap();
+            let is_named = ["rust", "sh", "text", "toml"].contains(&language);
+            assert!(is_named, "{}: {block}", page.path.display());
+        }
+    }
+}
+
+/// Returns the targets of the links in this file that a doc comment replaces.
+pub(crate) fn replaced_in_rustdoc(path: &Path) -> Vec<String> {
+    let Some(page) = pages().into_iter().find(|page| page.path == path) else { return Vec::new() };
+    page.replaced().map(str::to_owned).collect()
+}
+
+struct Page {
+    package: PathBuf,
+    path: PathBuf,
+    text: String,
+    /// The doc comment that rustdoc reads before the text.
+    comment: String,
+}
+
+impl Page {
+    /// Returns the label or the target of each link that is dead in one place, or differs between them.
+    fn faulty_links(&self) -> Vec<&str> {
+        // Rustdoc cannot follow a link to a file.
+        let mut faulty: Vec<_> = links(&self.text).filter(|link| !link.starts_with('#')).collect();
+        for target in self.replaced() {
+            if let Some(index) = faulty.iter().position(|link| *link == target) {
+                faulty.remove(index);
+            }
+        }
+        // A file viewer cannot follow a path to a module.
+        for link in link_targets(&self.text) {
+            if page_of(&self.package, split_anchor(link).0).is_some() {
+                faulty.push(link);
+            }
+        }
+        for rest in prose(&self.text).flat_map(|line| line.split("][").skip(1)) {
+            let label = rest.split(']').next().unwrap();
+            if self.target(label).is_none() {
+                faulty.push(label);
+            }
+        }
+        for (label, in_rustdoc) in definitions(&self.comment) {
+            if !self.target(label).is_some_and(|in_file| self.is_same(in_file, in_rustdoc)) {
+                faulty.push(label);
+            }
+        }
+        faulty
+    }
+
+    fn is_same(&self, in_file: &str, in_rustdoc: &str) -> bool {
+        // A README also links to the published docs, which are not in the repository.
+        if in_file.starts_with("https://") {
+            return true;
+        }
+        let (file, file_anchor) = split_anchor(in_file);
+        let (module, module_anchor) = split_anchor(in_rustdoc);
+        let Ok(file) = self.path.with_file_name(file).canonicalize() else { return false };
+        page_of(&self.package, module) == Some(file) && file_anchor == module_anchor
+    }
+
+    fn replaced(&self) -> impl Iterator<Item = &str> {
+        definitions(&self.comment).filter_map(|(label, _)| self.target(label))
+    }
+
+    fn target(&self, label: &str) -> Option<&str> {
+        definitions(&self.text).find(|(defined, _)| *defined == label).map(|(_, target)| target)
+    }
+}
+
+fn pages() -> Vec<Page> {
+    let mut pages = Vec::new();
+    for (package, source) in SOURCES {
+        let package = root().join(package);
+        let source = package.join(source);
+        let code = read(&source);
+        let mut rest = code.as_str();
+        while let Some((before, after)) = rest.split_once("include_str!(\"") {
+            let name = after.split('"').next().unwrap();
+            let path = source.with_file_name(name).canonicalize().unwrap();
+            let comment = documentation(&source, before.rsplit("\n\n").next().unwrap());
+            pages.push(Page { package: package.clone(), text: read(&path), path, comment });
+            rest = after;
+        }
+    }
+    pages
+}
+
+/// Returns the label and the target of each link definition.
+fn definitions(markdown: &str) -> impl Iterator<Item = (&str, &str)> {
+    prose(markdown).filter_map(|line| line.strip_prefix('[')?.split_once("]: "))
+}
+
+fn split_anchor(link: &str) -> (&str, &str) {
+    link.split_once('#').unwrap_or((link, ""))
+}
