@@ -174,6 +174,9 @@ impl<I: Instant> Client<I> {
     /// frame has the headers that the negotiated version requires, and echoes the broker's values
     /// byte for byte.
     ///
+    /// The client does not detect a repeated ACK, or one that a cumulative ACK has covered. RabbitMQ
+    /// [ends the session](crate::guide::pitfalls#an-ack-fails-with-unknown-delivery-tag) for either.
+    ///
     /// RabbitMQ applies a cumulative ACK or NACK to the earlier messages of **all** subscriptions of
     /// the connection. Use [`AckMode::ClientIndividual`] there unless you subscribe only once.
     ///
@@ -187,6 +190,9 @@ impl<I: Instant> Client<I> {
 
     /// Queues a NACK frame, which reports that a message was not consumed. The broker decides
     /// whether to redeliver it.
+    ///
+    /// The client does not detect that an earlier ACK or NACK has covered the message. RabbitMQ then
+    /// [ends the session](crate::guide::pitfalls#an-ack-fails-with-unknown-delivery-tag).
     ///
     /// STOMP 1.0 does not define NACK. The client sends it anyway, with the headers of an ACK. Some
     /// brokers accept that, and others reply with ERROR.

@@ -60,6 +60,10 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     /// after it. A driver that was busy instead gets a grace period of 100 ms, up to eight times,
     /// because the peer's answer may be in the socket.
     ///
+    /// Each grace period lasts at least until the next call. So a driver that polls at a fixed tick
+    /// above 100 ms can find a timeout eight *ticks* late: with a tick of 1 s, a timeout of 2.5 s
+    /// takes 11 s. Wake up at the returned deadline instead.
+    ///
     /// A call that advances the time to exactly the deadline counts as having waited, and gets no
     /// grace period. This lets a virtual clock jump from one deadline to the next.
     fn poll_io(&mut self, now: Self::Instant) -> Io<Self::Instant>;
