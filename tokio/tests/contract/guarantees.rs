@@ -51,10 +51,13 @@ const SMALL_FRAMES: &str = "By default, Spring ends a session that sends a frame
 const CLOSES_SILENTLY: &str = "Over WebSocket, RabbitMQ closes the connection without an ERROR, so \
     the result is `Unknown`.";
 const NOT_RELAYED: &str = "This is not checked through the relay.";
-const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the ERROR. \
-    The retries of a resubscription are still limited, but `status` may not show the refusal. A new \
-    `subscribe` fails with `ConnectionLost` once RabbitMQ has answered it three times by closing with \
-    the reason `STOMP died` within 10 s, unless it is for `/amq/queue/…` or declares a durable quorum queue.";
+const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the \
+    ERROR. A resubscription counts as refused if two connections close before it is confirmed, so \
+    its retries are still limited, but `status` may not show the refusal. A new `subscribe` fails \
+    with `ConnectionLost` once three sessions have closed with the reason `STOMP died` within 10 s \
+    after it became the oldest pending request. After any other ending, or if it is for \
+    `/amq/queue/…` or declares a durable quorum queue, it is retried until `receipt_timeout` passes \
+    or the back-off gives up, even at the consumer limit.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
 const DELIVERY_COUNT: &str = "A quorum queue's message is not returned if an earlier session left it \
     unacknowledged. Before RabbitMQ 4.3, it is returned only on its first delivery. There the return \
