@@ -20,16 +20,13 @@ struct Row {
 }
 
 impl Row {
-    /// Returns the rows whose goal contains `goal`, and those that refer to one by its number.
+    /// Returns the rows whose goal contains `goal`.
     fn all(goal: &str) -> Vec<Self> {
         let table = MANUAL.lines().skip_while(|line| !line.starts_with("| goal |"));
         let mut rows = Vec::new();
-        let mut numbers = Vec::new();
-        for (number, line) in (1..).zip(table.skip(2).take_while(|line| line.starts_with('|'))) {
+        for line in table.skip(2).take_while(|line| line.starts_with('|')) {
             let cells: Vec<_> = line.split('|').map(str::trim).collect();
-            let mut referred = cells[1].split([' ', ',']).filter_map(|word| word.parse().ok());
-            if cells[1].contains(goal) || referred.any(|other: u32| numbers.contains(&other)) {
-                numbers.push(number);
+            if cells[1].contains(goal) {
                 rows.push(Self { prefetch: cells[2], commands: cells[3].split(", ").collect() });
             }
         }
