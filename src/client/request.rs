@@ -109,10 +109,11 @@ impl<'a> SendRequest<'a> {
     /// Creates a request that forwards the destination, headers and body of a SEND or MESSAGE.
     ///
     /// Headers that belong to the frame's own session are omitted: `receipt`, `transaction`,
-    /// `message-id`, `subscription` and `ack`.
+    /// `message-id`, `subscription` and `ack`. Others can make a broker
+    /// [refuse or discard the copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes).
     ///
-    /// A message keeps its type on ActiveMQ: `content-length` is written if the frame had it, even
-    /// for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
+    /// A message keeps its type on ActiveMQ Classic: `content-length` is written if the frame had it,
+    /// even for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
     ///
     /// Adjust the result with [`destination`](Self::destination), [`set_header`](Self::set_header)
     /// and [`retain_headers`](Self::retain_headers). Sending fails if it has no destination.

@@ -48,6 +48,7 @@ pub mod testing;
 /// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
 /// [an-idle-connection-is-closed]: crate::guide::pitfalls#an-idle-connection-is-closed
 /// [every-reconnect-fails-because-the-login-is-missing]: crate::guide::pitfalls#every-reconnect-fails-because-the-login-is-missing
+/// [pings-cause-a-heart-beat-timeout]: crate::guide::pitfalls#pings-cause-a-heart-beat-timeout
 /// [pitfalls-page]: crate::guide::pitfalls
 /// [servers-page]: crate::guide::servers
 /// [spring-disconnects-a-slow-subscriber]: crate::guide::pitfalls#spring-disconnects-a-slow-subscriber
