@@ -1,6 +1,6 @@
 //! Times the jobs of `jobs/encode.rs` with criterion: `cargo bench --bench encode`.
 
-#![expect(clippy::expect_used, reason = "a bench may panic")]
+#![expect(clippy::expect_used, clippy::panic, reason = "a bench may panic")]
 
 #[expect(dead_code, reason = "shared by the benches, each of which uses a part")]
 mod corpus;

@@ -62,6 +62,33 @@ pub(crate) fn send_created_at(time: &str) -> Vec<u8> {
     String::from_utf8_lossy(SEND).replace("receipt:", &lines).into_bytes()
 }
 
+/// The same notice in three languages. German is mostly ASCII, and Russian has two bytes per letter.
+pub(crate) const TEXTS: [(&str, &str); 3] = [
+    ("ascii", "Your order has left our warehouse, and should reach you within five working days. "),
+    ("german", "Ihre Bestellung hat unser Lager verlassen und kommt spätestens in fünf Tagen an. "),
+    ("russian", "Ваш заказ отправлен со склада и будет доставлен в течение пяти рабочих дней. "),
+];
+
+/// Returns 4 KiB of text: `sentence` as often as it fits, and then spaces.
+pub(crate) fn text_body(sentence: &str) -> Vec<u8> {
+    const LEN: usize = 4096;
+    let mut body = sentence.repeat(LEN / sentence.len()).into_bytes();
+    body.resize(LEN, b' ');
+    body
+}
+
+/// Returns 1 MiB that is not UTF-8 from its first byte on, like a JPEG image.
+pub(crate) fn binary_body() -> Vec<u8> {
+    (0..=u8::MAX).rev().cycle().take(LARGE_LEN).collect()
+}
+
+/// Returns a SEND with [`HEADERS`], `body` and its `content-length`.
+pub(crate) fn send_with_body(body: &[u8]) -> Vec<u8> {
+    let lines = HEADERS.map(|(name, value)| format!("{name}:{value}\n")).concat();
+    let head = format!("SEND\n{lines}content-length:{}\n\n", body.len());
+    [head.as_bytes(), body, b"\0"].concat()
+}
+
 /// Decodes one of the frames above.
 pub(crate) fn decoded(bytes: &[u8]) -> Frame {
     let mut decoder = Decoder::with_version(DecoderConfig::default(), Version::V1_2);

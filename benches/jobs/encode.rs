@@ -3,7 +3,7 @@
 use core::hint::black_box;
 
 use bytes::BytesMut;
-use stomp_proto::codec::{ContentLength, EncodeError, encode};
+use stomp_proto::codec::{ContentLength, Decoder, DecoderConfig, EncodeError, Item, encode};
 use stomp_proto::{Frame, Version};
 
 use crate::corpus;
@@ -20,13 +20,31 @@ pub(crate) fn jobs(runner: &mut impl Runner) {
     runner
         .job("encode/send/frame-built-anew", 1, || with_buffer(|out| write(&corpus::send(), out)));
     runner.job("encode/send/from-parts", 1, || with_buffer(corpus::write_send));
+    for (name, frame) in [("small", corpus::SMALL), ("escaped", corpus::ESCAPED)] {
+        runner.job(&format!("encode/{name}/edited"), 1, || edit(frame));
+    }
+}
+
+/// Decodes a frame, replaces one header, removes another, and encodes the result, as a proxy does.
+fn edit(bytes: &[u8]) -> impl FnMut() {
+    let mut decoder = Decoder::with_version(DecoderConfig::default(), Version::V1_2);
+    with_buffer(move |out| {
+        decoder.push(black_box(bytes));
+        let Ok(Some(Item::Frame(frame))) = decoder.next_item() else { panic!("no frame") };
+        let edited = frame
+            .to_builder()
+            .set_header("destination", black_box("/queue/tenant-7.orders.eu-west-1.created"))
+            .remove_header("message-id")
+            .build();
+        write(&edited, out)
+    })
 }
 
 fn write(frame: &Frame, out: &mut BytesMut) -> Result<(), EncodeError> {
     encode(frame.as_frame_ref(), Version::V1_2, ContentLength::Automatic, out)
 }
 
-fn with_buffer(write: impl Fn(&mut BytesMut) -> Result<(), EncodeError>) -> impl FnMut() {
+fn with_buffer(mut write: impl FnMut(&mut BytesMut) -> Result<(), EncodeError>) -> impl FnMut() {
     let mut out = BytesMut::with_capacity(1024);
     move || {
         out.clear();

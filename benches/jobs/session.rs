@@ -40,6 +40,12 @@ pub(crate) fn jobs(runner: &mut impl Runner) {
             relay_one(time.map_or(corpus::SEND.to_vec(), corpus::send_created_at))
         });
     }
+    for (language, sentence) in corpus::TEXTS {
+        runner.job(&format!("server/relay/{language}-text"), 1, || {
+            relay_one(corpus::send_with_body(&corpus::text_body(sentence)))
+        });
+    }
+    runner.job("server/deliver-binary", 1, || deliver_body(corpus::binary_body().into()));
     runner.job("server/fan-out-1000", 1000, || fan_out(1000));
     for count in [1000, 100_000] {
         runner.job(&format!("server/settle-one-of-{count}"), 1, || settle_one(count));
@@ -116,6 +122,16 @@ fn relay_one(send: Vec<u8>) -> impl FnMut() {
     move || {
         relay(&mut from, &mut to, subscription, black_box(&send), &mut out);
         black_box(&out);
+    }
+}
+
+/// Builds a message and delivers it. Its body is shared, so a binary one need not be read.
+fn deliver_body(body: Bytes) -> impl FnMut() {
+    let (mut server, subscription) = subscribed(AckMode::Auto);
+    move || {
+        let delivery = Delivery::builder(black_box("/topic/a")).body(body.clone()).build();
+        server.deliver(subscription, &delivery, 0).expect("within the limits");
+        drain(&mut server);
     }
 }
 
