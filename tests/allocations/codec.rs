@@ -186,6 +186,17 @@ fn slowly_arriving_body_is_copied_a_bounded_number_of_times() {
     }
 }
 
+#[test]
+fn each_edit_of_a_frame_allocates_its_head_once() {
+    let frame = corpus::decoded(MESSAGE);
+    let long_value = "x".repeat(1000);
+    let count = counted(|| {
+        let builder = frame.to_builder().set_header("destination", &long_value);
+        drop(builder.set_header("new", &long_value).remove_header("ack"));
+    });
+    assert_eq!(count.allocations, 4, "one for `to_builder`, and one for each edit");
+}
+
 fn decoder() -> Decoder {
     let mut decoder = Decoder::new(DecoderConfig::default());
     decoder.set_version(Version::V1_2);

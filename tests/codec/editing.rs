@@ -2,7 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
 use crate::prelude::*;
+use crate::properties::cases;
+use crate::streams::versions;
 
 fn decoded(bytes: &str) -> Frame {
     Setup::of(V1_2).frame(bytes)
@@ -99,6 +105,84 @@ fn body_leaves_a_length_that_the_caller_wrote() {
     ] {
         let frame = builder.body("text").build();
         assert_eq!(written(&frame, V1_2), Err(EncodeError::ContentLengthMismatch { body_len: 4 }));
+    }
+}
+
+/// Header lines that are plain, padded, escaped or malformed, depending on the version.
+const LINES: &[&[u8]] = &[
+    b"a:1\n",
+    b"a:2\r\n",
+    b"ab:\n",
+    b"b: \tpadded\n",
+    b"a:b:c\n",
+    "ключ:значение\n".as_bytes(),
+    b"a\\cb:x\\ny\n",
+    b"b:undefined\\t\n",
+    b"a:\xff\n",
+    b"no colon\n",
+    b":no name\n",
+];
+/// The builder also takes names and values that the encoder rejects.
+const NAMES: &[&str] = &["a", "A", "ab", "b", "a:b", "a\\cb", "ключ", "", "a\nb"];
+const VALUES: &[&str] = &["", "1", " padded", "x:y\r\n", "\\n", "длинное значение", "\0"];
+
+#[derive(Clone, Copy, Debug)]
+enum Edit {
+    Append,
+    Set,
+    Remove,
+    Rebuild,
+}
+
+const EDITS: &[Edit] = &[Edit::Append, Edit::Set, Edit::Remove, Edit::Rebuild];
+
+fn header_list(frame: &Frame) -> Vec<(String, String)> {
+    frame.headers().iter().map(|header| (header.name().into(), header.value().into())).collect()
+}
+
+proptest! {
+    #![proptest_config(cases(10_000))]
+
+    #[test]
+    fn edits_agree_with_a_list_of_headers(
+        version in versions(),
+        lines in vec(select(LINES), 0..20),
+        edits in vec((select(EDITS), select(NAMES), select(VALUES)), 0..6),
+    ) {
+        let mut setup = Setup::of(version);
+        setup.config.malformed_header = MalformedHeader::Keep;
+        let frame = setup.frame([b"SEND\n", &lines.concat()[..], b"\n\0"].concat());
+        let mut model = header_list(&frame);
+        let mut builder = frame.to_builder();
+        for (edit, name, value) in edits {
+            let header = (name.to_owned(), value.to_owned());
+            match edit {
+                Edit::Append => {
+                    builder = builder.header(name, value);
+                    model.push(header);
+                }
+                Edit::Set => {
+                    builder = builder.set_header(name, value);
+                    let first = model.iter().position(|(other, _)| other == name);
+                    model.retain(|(other, _)| other != name);
+                    model.insert(first.unwrap_or(model.len()), header);
+                }
+                Edit::Remove => {
+                    builder = builder.remove_header(name);
+                    model.retain(|(other, _)| other != name);
+                }
+                Edit::Rebuild => builder = builder.build().to_builder(),
+            }
+        }
+        let edited = builder.build();
+        prop_assert_eq!(&header_list(&edited), &model);
+
+        // The encoder may copy the whole head, which would show bytes between the headers.
+        let mut expected = Frame::builder(Command::Send);
+        for (name, value) in &model {
+            expected = expected.header(name, value);
+        }
+        prop_assert_eq!(written(&edited, version), written(&expected.build(), version));
     }
 }
 
