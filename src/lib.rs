@@ -98,7 +98,7 @@
 //!
 //! | feature | effect |
 //! |---|---|
-//! | `std` (default) | Adds the `blocking` and `driver` modules, vectored writes, and run-time CPU detection for finding the end of a body. Without it the crate needs only `core` and `alloc`. |
+//! | `std` (default) | Adds the `blocking` and `driver` modules, vectored writes, and run-time CPU detection for finding the end of a body and for checking its UTF-8, the latter with the `simdutf8` crate. Without it the crate needs only `core` and `alloc`. |
 //! | `simd` | Scans headers 16 bytes at a time instead of 8, using the `wide` crate. See `docs/performance.md` in the repository for the effect. |
 //! | `portable-atomic` | Supports targets without compare-and-swap, such as `thumbv6m-none-eabi`. See the [guide](guide::embedded). |
 

@@ -14,7 +14,7 @@ use super::subscriptions::SubscriptionHandle;
 use crate::UsageError;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, Frame, name};
-use crate::session::ReceiptId;
+use crate::session::{ReceiptId, is_utf8};
 
 /// A relayed SEND omits the headers that a session owns in this command. Unlike those of SEND, they
 /// include the ones with which a broker identifies a message.
@@ -260,7 +260,7 @@ impl<'a> SendRequest<'a> {
 
     #[cold]
     fn write_relayed_length(&self, head: &mut HeadWriter<'_>) {
-        let is_text = || !self.body.contains(&0) && core::str::from_utf8(&self.body).is_ok();
+        let is_text = || !self.body.contains(&0) && is_utf8(&self.body);
         if matches!(self.content_length, LengthRule::Always) || !is_text() {
             head.decimal(name::CONTENT_LENGTH, self.body.len() as u64);
         }

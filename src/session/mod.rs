@@ -9,6 +9,7 @@ mod inbox;
 mod outbox;
 pub(crate) mod timers;
 pub(crate) mod transit;
+mod utf8;
 
 use core::fmt;
 
@@ -27,6 +28,7 @@ pub(crate) use outbox::SHARE_FROM;
 pub use outbox::{FramePiece, Outbox, OutgoingFrame};
 pub use timers::Instant;
 pub(crate) use timers::Timer;
+pub(crate) use utf8::is_utf8;
 
 /// The interface between a driver and a [`Client`](crate::Client) or a [`Server`](crate::Server).
 ///

@@ -5,6 +5,8 @@ use core::fmt;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::utf8::is_utf8;
+
 /// The queue of bytes that are waiting to be written to the peer.
 ///
 /// It implements [`bytes::Buf`]: write its [chunks](Buf::chunk), then [`advance`](Buf::advance) it
@@ -147,7 +149,7 @@ impl Outbox {
         // The remainder of a frame can begin in the middle of a character.
         let is_text = if self.is_within_frame { None } else { is_text };
         let bytes = self.copy_to_bytes(len);
-        let is_text = is_text.unwrap_or_else(|| core::str::from_utf8(&bytes).is_ok());
+        let is_text = is_text.unwrap_or_else(|| is_utf8(&bytes));
         Some(OutgoingFrame { bytes, is_text })
     }
 
@@ -186,7 +188,7 @@ impl Outbox {
                 *rest -= piece.len();
                 (!piece.is_empty()).then_some(piece)
             });
-            pieces.all(|piece| core::str::from_utf8(piece).is_ok())
+            pieces.all(is_utf8)
         });
         let bytes = self.copy_to_bytes(len.min(self.chunk().len()));
         Some(FramePiece { is_last: bytes.len() == len, bytes, is_text, is_first })
