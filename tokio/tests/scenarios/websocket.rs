@@ -139,7 +139,7 @@ async fn pong_is_no_heart_beat() {
     let (client, socket) = start(config, "heart-beat:1000,1000\n").await;
     // Reading answers the pings.
     let pings = socket.filter(|message| ready(message.as_ref().is_ok_and(Message::is_ping)));
-    let pongs = tokio::spawn(pings.count());
+    let answered = tokio::spawn(pings.count());
     let mut watch = client.watch();
     let state = timeout(secs(125), watch.wait_for(|state| !state.is_connected())).await;
     let failure = state.unwrap().unwrap().last_error.clone().unwrap();
@@ -147,7 +147,7 @@ async fn pong_is_no_heart_beat() {
         matches!(failure, Failure::Session { reason: CloseReason::PeerSilent, .. }),
         "{failure}"
     );
-    assert_eq!(pongs.await.unwrap(), 6);
+    assert_eq!(answered.await.unwrap(), 6);
 }
 
 #[tokio::test(start_paused = true)]
