@@ -163,8 +163,8 @@ impl<B: Backend> Broker<B> {
     ///
     /// The first probe is sent after `idle`, which most systems round down to whole seconds. On most
     /// platforms, further ones follow every 10 s. Linux gives up after nine by default, so detection
-    /// takes `idle` plus 90 s. If the broker writes to the client meanwhile, TCP's retransmission
-    /// timeout applies instead, which is about 15 minutes on Linux.
+    /// takes `idle` plus 90 s. If the broker writes a message or a heart-beat meanwhile, TCP's
+    /// retransmission timeout applies instead, which is about 16 minutes on Linux.
     ///
     /// # Errors
     ///

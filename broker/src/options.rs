@@ -57,7 +57,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     request_timeout: NonZeroU32,
     /// Send TCP keepalive probes after this idle time, to detect a vanished client that has no
-    /// heart-beats [default: off]
+    /// heart-beats [default: no probes]
+    ///
+    /// With Linux's defaults, detection takes 90 s more, or about 16 minutes if the broker writes to
+    /// the client meanwhile. A device that sleeps through the probes loses its session.
     #[arg(long, value_name = "SECONDS")]
     tcp_keepalive: Option<NonZeroU32>,
     /// Which deviations from STOMP are accepted
