@@ -6,7 +6,7 @@ use core::time::Duration;
 use stomp_proto::client::{AckRequest, DisconnectRequest, SendRequest, SubscribeRequest};
 use stomp_proto::codec::{Decoder, DecoderConfig, Scanner, Step};
 use stomp_proto::destination::{Planner, PlannerConfig};
-use stomp_proto::server::{ConnectResponse, Delivery, Event, ServerConfig};
+use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event, ServerConfig};
 use stomp_proto::{Client, ClientConfig, CloseReason, Command, Frame, MalformedHeader, Server};
 use stomp_test::end::End;
 use stomp_test::server_end::ServerEnd;
@@ -56,6 +56,17 @@ fn frames_and_headers_hide_credentials() {
         );
         assert_hidden(CloseReason::Error { frame: Box::new(frame), receipt: None });
     }
+}
+
+#[test]
+fn error_responses_hide_credentials() {
+    let mut response = ErrorResponse::new("refused").header("retry-after", "soon");
+    for (name, value) in HEADERS {
+        response = response.header(name, value);
+    }
+    assert_hidden(&response);
+    let shown = format!("{response:?}");
+    assert!(shown.contains("refused") && shown.contains("soon"), "{shown}");
 }
 
 #[test]
