@@ -187,6 +187,23 @@ fn slowly_arriving_body_is_copied_a_bounded_number_of_times() {
 }
 
 #[test]
+fn backlog_is_copied_a_bounded_number_of_times_while_a_frame_is_held() {
+    const PUSHES: usize = 4000;
+    let two_frames = MESSAGE.repeat(2);
+    let mut decoder = decoder();
+    let mut held = None;
+    let count = counted(|| {
+        for _ in 0..PUSHES {
+            decoder.push(&two_frames);
+            held = decoder.next_item().unwrap();
+        }
+    });
+    assert!(matches!(held, Some(Item::Frame(_))));
+    assert_eq!(decoder.buffered(), PUSHES * MESSAGE.len());
+    assert!(count.bytes < 5 * PUSHES * two_frames.len(), "{count:?}");
+}
+
+#[test]
 fn each_edit_of_a_frame_allocates_its_head_once() {
     let frame = corpus::decoded(MESSAGE);
     let long_value = "x".repeat(1000);

@@ -45,8 +45,11 @@ use tokio_util::codec::{Decoder, Encoder};
 
 /// Decodes and encodes STOMP frames and heart-beats for one side of a connection.
 ///
-/// Decoded frames share the read buffer; see [`Frame::to_compact`]. Some brokers send a line ending
-/// after each frame, so expect [`Item::Eol`] even without heart-beats.
+/// A decoded frame keeps the whole read buffer allocated, which can be as large as the largest frame
+/// so far, or several times that. Call [`Frame::to_compact`] before you queue or relay one.
+///
+/// Some brokers send a line ending after each frame, so expect [`Item::Eol`] even without
+/// heart-beats.
 ///
 /// # Versions
 ///
