@@ -14,7 +14,7 @@ use super::state::{Disconnect, SessionState};
 use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
 use crate::frame::{AckMode, Command, Frame, name};
-use crate::session::{Instant, ReceiptId, RequestError, UsageError};
+use crate::session::{Instant, ReceiptId, RequestError, UsageError, body_for_outbox};
 use crate::version::Version;
 
 #[cfg(doc)]
@@ -385,6 +385,8 @@ impl<I: Instant> Client<I> {
     /// treats a text message as binary. To omit the header, use [`Client::send`] with
     /// [`SendRequest::content_length`] or [`SendRequest::relay`].
     ///
+    /// A body of up to 64 KiB is copied, and a larger one is shared, as by [`SendRequest::relay`].
+    ///
     /// The session does not track subscriptions or transactions that are started this way. A
     /// RECEIPT arrives as [`Event::Receipt`] if the frame's `receipt` is a formatted [`ReceiptId`]
     /// of this session, and as [`Event::UnknownReceipt`] otherwise.
@@ -424,7 +426,7 @@ impl<I: Instant> Client<I> {
         let receipt = receipt.and_then(|receipt| self.receipts.issued(&receipt.value_bytes()));
         let write =
             |out: &mut _| write_head(frame.as_frame_ref(), version, ContentLength::Automatic, out);
-        self.queue_with_receipt(command, receipt, &[frame.body()], write)?;
+        self.queue_with_receipt(command, receipt, &[&body_for_outbox(frame.body())], write)?;
         if command == Command::Unsubscribe {
             self.harmless_errors.unsubscribe_queued(self.connection.outbox.end());
         }

@@ -14,7 +14,7 @@ use super::subscriptions::SubscriptionHandle;
 use crate::UsageError;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, Frame, name};
-use crate::session::{ReceiptId, is_utf8};
+use crate::session::{ReceiptId, body_for_outbox, is_utf8};
 
 /// A relayed SEND omits the headers that a session owns in this command. Unlike those of SEND, they
 /// include the ones with which a broker identifies a message.
@@ -115,6 +115,10 @@ impl<'a> SendRequest<'a> {
     /// A message keeps its type on ActiveMQ Classic: `content-length` is written if the frame had it,
     /// even for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
     ///
+    /// A body of up to 64 KiB is copied, so that a queued frame does not keep the read buffer
+    /// allocated. A larger one is shared. If the frame comes from a [`Decoder`](crate::codec::Decoder)
+    /// instead of a session, call [`Frame::to_compact`] first, because its buffer can have any size.
+    ///
     /// Adjust the result with [`destination`](Self::destination), [`set_header`](Self::set_header)
     /// and [`retain_headers`](Self::retain_headers). Sending fails if it has no destination.
     pub fn relay(frame: &'a Frame) -> Self {
@@ -126,7 +130,7 @@ impl<'a> SendRequest<'a> {
             destination: None,
             relayed: Some(frame),
             content_length,
-            body: frame.body().clone(),
+            body: body_for_outbox(frame.body()),
             ..Self::new("")
         }
     }

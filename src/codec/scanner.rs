@@ -416,7 +416,7 @@ pub(crate) struct Layout {
     pub(crate) command: Command,
     pub(super) encoding: HeaderEncoding,
     pub(super) head_len: usize,
-    pub(super) len: usize,
+    pub(crate) len: usize,
     pub(super) body: Body,
 }
 

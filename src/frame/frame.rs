@@ -13,7 +13,10 @@ use super::name;
 /// An owned STOMP frame: a command, headers and a body.
 ///
 /// A received frame shares its read buffer with neighbouring frames, and keeps the whole buffer
-/// alive. Call [`Frame::to_compact`] before storing a frame for a long time.
+/// alive. If the frame comes from a session, that buffer has at most 8 times the size of its body or
+/// 512 KiB, whichever is more, unless the head alone is larger. The buffer of a
+/// [`Decoder`](crate::codec::Decoder) can have any size. Call [`Frame::to_compact`] before storing a
+/// frame for a long time.
 ///
 /// `Debug` redacts the values of `login`, `passcode` and `authorization`, and of all custom headers
 /// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes, and shows the number of
@@ -86,6 +89,9 @@ impl Frame {
     /// Only frames decoded with [`MalformedHeader::Keep`](crate::codec::MalformedHeader::Keep) can
     /// have such lines. In a [client's](crate::ClientConfig::malformed_header) MESSAGE they can
     /// contain NUL.
+    ///
+    /// If the first line of a repeated header is malformed, [`header`](Self::header) returns the
+    /// second value. Check these lines before you rely on a header that someone else has validated.
     pub fn malformed_headers(&self) -> impl Iterator<Item = &[u8]> {
         self.headers().malformed()
     }

@@ -259,8 +259,9 @@ impl<I: Instant, T> Server<I, T> {
             self.deliveries.skip_chosen_ids(is_auto);
         }
 
-        let long_tail =
-            (tail.range.len() >= SHARE_FROM).then(|| delivery.buffer.slice(tail.range.clone()));
+        // A slice would keep the omitted headers alive, which the outbox does not count.
+        let shares_tail = tail.range.len() >= SHARE_FROM && tail.dropped == 0;
+        let long_tail = shares_tail.then(|| delivery.buffer.slice(tail.range.clone()));
         let generated = self.deliveries.next_id(is_auto);
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Message, version);

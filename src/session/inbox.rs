@@ -1,13 +1,11 @@
 //! Buffers received bytes until they are decoded, and manages that memory.
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 
 use super::outbox::BURST;
+use super::retention::Retention;
 use crate::codec::{Decoder, DecoderConfig, DecodingFailed, Layout};
 use crate::frame::Frame;
-
-/// A frame may keep a read buffer of this size in memory, however small the frame is.
-const SMALL_BUFFER: usize = 4 << 10;
 
 /// A decoder with back-pressure and statistics.
 pub(crate) struct Inbox {
@@ -22,11 +20,7 @@ pub(crate) struct Inbox {
     max_len: usize,
     /// Whether the buffer has grown for more than [`BURST`] bytes.
     has_grown: bool,
-    /// Whether the last read filled only a small part of a large buffer.
-    is_sparse: bool,
-    /// Small frames of a sparse buffer are copied here. A frame keeps its whole buffer in memory, and each
-    /// read would need a new one while the application keeps the frames.
-    copies: BytesMut,
+    retention: Retention,
 }
 
 impl Inbox {
@@ -38,8 +32,7 @@ impl Inbox {
             examined: 0,
             max_len: 0,
             has_grown: false,
-            is_sparse: false,
-            copies: BytesMut::new(),
+            retention: Retention::new(),
         }
     }
 
@@ -51,11 +44,12 @@ impl Inbox {
         let new = received.saturating_sub(self.known);
         self.known = received;
         let new = usize::try_from(new).unwrap_or(usize::MAX);
+        let buffer = self.decoder.buffer();
+        self.retention.note_capacity(buffer.capacity());
         if new > 0 {
-            let buffer = self.decoder.buffer();
             self.max_len = self.max_len.max(buffer.len());
             self.has_grown |= buffer.len() > BURST;
-            self.is_sparse = is_small_part(new, buffer);
+            self.retention.note_read(new);
         }
         new
     }
@@ -88,7 +82,7 @@ impl Inbox {
         } else {
             self.examined = self.decoder.buffered();
             if self.has_grown {
-                self.shrink();
+                self.release_grown_buffer();
             }
         }
         found
@@ -97,25 +91,33 @@ impl Inbox {
     /// Takes the frame that was found.
     #[inline]
     pub(super) fn take_frame(&mut self, layout: Layout) -> Frame {
-        let buffer = self.decoder.buffer();
-        let len = layout.consumed();
-        let bytes = if self.is_sparse && is_small_part(len, buffer) {
-            self.copies.extend_from_slice(buffer.get(..len).unwrap_or_default());
-            buffer.advance(len);
-            self.copies.split()
-        } else {
-            buffer.split_to(len)
-        };
-        self.decoder.found_frame(layout, bytes.freeze())
+        let bytes = self.retention.take(self.decoder.buffer(), layout);
+        self.decoder.found_frame(layout, bytes)
+    }
+
+    /// Frees a grown buffer if it is empty. A busy session's may never be, so it is also replaced
+    /// when it is too large for frames to share.
+    fn release_grown_buffer(&mut self) {
+        if self.retention.is_oversized() {
+            // Only an incomplete frame is left. It moves once, because no frame is copied before it.
+            let buffer = self.decoder.buffer();
+            *buffer = BytesMut::from(&buffer[..]);
+            self.forget_buffer();
+        }
+        self.shrink();
     }
 
     /// Frees the buffers if they are empty.
     pub(super) fn shrink(&mut self) {
         if self.decoder.buffered() == 0 {
             self.decoder.shrink();
-            self.copies = BytesMut::new();
-            self.has_grown = false;
+            self.forget_buffer();
         }
+    }
+
+    fn forget_buffer(&mut self) {
+        self.has_grown = false;
+        self.retention = Retention::new();
     }
 
     /// Drops what is buffered, because the session has ended.
@@ -133,9 +135,4 @@ impl Inbox {
     pub(super) fn max_len(&self) -> usize {
         self.max_len
     }
-}
-
-#[inline]
-fn is_small_part(len: usize, buffer: &BytesMut) -> bool {
-    buffer.capacity() > SMALL_BUFFER && len < buffer.capacity() / 4
 }

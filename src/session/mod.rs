@@ -7,6 +7,7 @@ mod heart_beat;
 mod identity;
 mod inbox;
 mod outbox;
+mod retention;
 pub(crate) mod timers;
 pub(crate) mod transit;
 mod utf8;
@@ -26,6 +27,7 @@ pub use heart_beat::{
 pub(crate) use identity::{Identity, Owner};
 pub(crate) use outbox::SHARE_FROM;
 pub use outbox::{FramePiece, Outbox, OutgoingFrame};
+pub(crate) use retention::{SMALL_LEN, body_for_outbox};
 pub use timers::Instant;
 pub(crate) use timers::Timer;
 pub(crate) use utf8::is_utf8;

@@ -27,6 +27,11 @@ pub(crate) fn retained<T>(make: impl FnOnce() -> T) -> (isize, T) {
     (COUNT.get().since(before).held, kept)
 }
 
+/// Returns the bytes that dropping `value` frees.
+pub(crate) fn held_by<T>(value: T) -> usize {
+    counted(|| drop(value)).held.unsigned_abs()
+}
+
 /// Returns the peak of this thread's additional memory during `run`.
 pub(crate) fn peak(run: impl FnOnce()) -> isize {
     let before = COUNT.get().held;

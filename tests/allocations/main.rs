@@ -7,7 +7,9 @@ mod codec;
 #[expect(dead_code, reason = "only the benchmarks use the rest")]
 mod corpus;
 mod counting;
+mod retention;
 mod sensor;
 mod server_tables;
 mod sessions;
 mod subscriptions;
+mod worst_case;

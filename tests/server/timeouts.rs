@@ -141,6 +141,21 @@ fn a_client_that_hangs_with_a_full_outbox_and_inbox_ends_after_the_write_timeout
 }
 
 #[test]
+fn buffered_frames_are_delivered_before_a_heart_beat_timeout_despite_a_full_outbox() {
+    let mut broker = expecting_heart_beats(limited(|limits| limits.max_outbox_len = KIB));
+    broker.subscribe("0", "client");
+    broker.try_deliver(0, &Delivery::builder("/q").body(vec![b'x'; 2 * KIB]).build(), 1).unwrap();
+    broker.feed("SEND\ndestination:/q\n\n1\0SEND\ndestination:/q\n\n2\0SEND\ndestination:/q\n\n3");
+    broker.advance_to(1);
+    assert_eq!((broker.events_at(2500), broker.wants_read()), (vec![], true));
+    broker.advance_to(2501);
+    // Otherwise the client could add RECEIPTs to the outbox without limit.
+    assert!(!broker.wants_read());
+    assert_eq!(broker.events(), ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED PeerSilent [1]"]);
+    assert!(broker.wants_read(), "the server waits for the client to close");
+}
+
+#[test]
 fn each_written_byte_restarts_the_write_timeout() {
     let mut broker = not_reading(|config| config.write_timeout(Duration::from_secs(7)));
     broker.feed("SEND\ndestination:/q\n\nlast\0");

@@ -139,12 +139,25 @@ impl<'a> Model<'a> {
             && self.headers.iter().all(is_allowed)
     }
 
-    /// Returns the expected frame, without the headers that `version` cannot represent.
+    fn first(&self, name: &str) -> Option<(&'a str, &'a str)> {
+        self.headers.iter().copied().find(|header| header.0 == name)
+    }
+
+    /// Returns the headers that `version` can represent, as well as the first value of their name.
+    fn carried(&self, version: Version) -> Vec<(&'a str, &'a str)> {
+        let mut carried = self.headers.clone();
+        carried.retain(|header| {
+            can_carry(version, *header)
+                && self.first(header.0).is_some_and(|first| can_carry(version, first))
+        });
+        carried
+    }
+
+    /// Returns the expected frame, with only the headers that `version` carries.
     fn frame(&self, command: Command, version: Version, has_length: bool) -> PlainFrame {
-        let all = [&[("destination", self.destination)], &self.headers[..]].concat();
-        let carried = all.into_iter().filter(|header| can_carry(version, *header));
+        let all = [vec![("destination", self.destination)], self.carried(version)].concat();
         let mut headers: Vec<_> =
-            carried.map(|(name, value)| (name.into(), value.into())).collect();
+            all.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
         if has_length || self.body.contains(&0) {
             headers.push(("content-length".into(), self.body.len().to_string()));
         }
@@ -236,7 +249,7 @@ fn check_message<'a>(
     let mut delivery = builder.build();
     for (name, value) in late {
         delivery = delivery.with_header(name, value);
-        model.headers.retain(|header| can_carry(Version::V1_2, *header));
+        model.headers = model.carried(Version::V1_2);
         model.set(name, value);
     }
     model.remove(&OWNED);
@@ -248,13 +261,20 @@ fn check_message<'a>(
         assert_eq!((delivered.is_ok(), written.is_some()), (is_valid, is_valid), "{model:?}");
 
         let (Ok(delivered), Some(written)) = (delivered, written) else { continue };
-        let dropped = model.headers.iter().filter(|header| !can_carry(version, **header));
-        assert_eq!(delivered.dropped_headers, dropped.count(), "{version}: {model:?}");
+        let received = decode(&written, version);
+        for (name, _) in &model.headers {
+            // A subscriber reads the first value or none.
+            if let Some(read) = received.headers.iter().find(|header| header.0 == *name) {
+                assert_eq!(Some((*name, read.1.as_str())), model.first(name), "{version}");
+            }
+        }
+        let dropped = model.headers.len() - model.carried(version).len();
+        assert_eq!(delivered.dropped_headers, dropped, "{version}: {model:?}");
         let has_length = !model.body.is_empty() && !model.omits_length;
         let mut expected = model.frame(Command::Message, version, has_length);
         let ids = [("subscription".into(), "0".into()), ("message-id".into(), "1".into())];
         expected.headers.splice(..0, ids);
-        assert_eq!(decode(&written, version), expected, "{version}: {edits:?}");
+        assert_eq!(received, expected, "{version}: {edits:?}");
     }
 }
 

@@ -118,13 +118,39 @@ fn only_owned_headers_are_ignored() {
     assert_eq!(tail(&builder.build(), Version::V1_2), (expected.into(), 0));
 }
 
-/// Returns what [`HeadWriter`] writes for the headers, and the number that it rejects.
+#[test]
+fn later_values_are_omitted_with_the_first() {
+    // For each version, the lines that it gets and the number of omitted ones.
+    for (values, expected) in [
+        (["a\r", "b"], [("", 2), ("", 2), ("k:a\\r\nk:b\n", 0)]),
+        ([" a", "b"], [("", 2), ("k: a\nk:b\n", 0), ("k: a\nk:b\n", 0)]),
+        (["a\0", "b"], [("", 2), ("", 2), ("", 2)]),
+        (["a", "b\r"], [("k:a\n", 1), ("k:a\n", 1), ("k:a\nk:b\\r\n", 0)]),
+    ] {
+        let builder = Delivery::builder("/q").header("k", values[0]).header("k", values[1]);
+        let delivery = builder.header("K", "other").build();
+        for (version, (lines, dropped)) in Version::ALL.into_iter().zip(expected) {
+            let head = alloc::format!("destination:/q\n{lines}K:other\n\n");
+            assert_eq!(tail(&delivery, version), (head, dropped), "{values:?}");
+        }
+    }
+}
+
+/// Returns what [`HeadWriter`] writes for the headers, and the number that are omitted because it
+/// rejects them or the first value of their name.
 fn written(headers: &[(String, String)], version: Version) -> (String, usize) {
     let mut out = Vec::from("destination:/q\n");
     let mut head = HeadWriter::resume(&mut out, Command::Message, version);
     let mut dropped = 0;
-    for (name, value) in headers {
-        dropped += usize::from(head.header(name.as_bytes(), value.as_bytes()).is_err());
+    let mut omitted_names = Vec::new();
+    for (index, (name, value)) in headers.iter().enumerate() {
+        if omitted_names.contains(&name) || head.header(name.as_bytes(), value.as_bytes()).is_err()
+        {
+            dropped += 1;
+            if headers[..index].iter().all(|(earlier, _)| earlier != name) {
+                omitted_names.push(name);
+            }
+        }
     }
     head.finish();
     (String::from_utf8(out).unwrap(), dropped)
@@ -139,6 +165,30 @@ fn any_headers() -> impl Strategy<Value = Vec<(String, String)>> {
 }
 
 proptest! {
+    #[test]
+    fn a_subscriber_reads_the_first_value_or_none(
+        headers in proptest::collection::vec(("[ab]", "[ \r\n\0]?[xy]"), 0..6),
+    ) {
+        let mut builder = Delivery::builder("/q");
+        for (name, value) in &headers {
+            builder = builder.header(name, value);
+        }
+        let delivery = builder.build();
+        for delivery in [delivery.clone(), delivery.with_header("c", "late")] {
+            for version in Version::ALL {
+                let mut decoder = Decoder::with_version(DecoderConfig::default(), version);
+                decoder.push(alloc::format!("MESSAGE\n{}\0", tail(&delivery, version).0).as_bytes());
+                let Ok(Some(Item::Frame(message))) = decoder.next_item() else { panic!("no frame") };
+                for name in ["a", "b"] {
+                    let first = headers.iter().find(|header| header.0 == name);
+                    if let Some(read) = message.header(name) {
+                        prop_assert_eq!(Some(&*read), first.map(|header| header.1.as_str()));
+                    }
+                }
+            }
+        }
+    }
+
     /// A delivery decides without `HeadWriter::header` that a header fits every version.
     #[test]
     fn every_version_gets_what_the_head_writer_writes(headers in any_headers()) {

@@ -158,12 +158,12 @@ impl<I: Instant> Connection<I> {
         self.inbox.discard();
         self.timers.stop_all();
         self.has_client_left = false;
-        self.end = Some(End {
+        self.end = Some(Box::new(End {
             is_clean: reason == CloseReason::Disconnected,
             reason: Some(reason),
             half_close: HalfClose::NotRequested,
             rejected,
-        });
+        }));
         self.must_poll = true;
     }
 

@@ -10,7 +10,9 @@ use socket2::SockRef;
 use stomp_proto::client::{Event, SendRequest};
 use stomp_proto::driver::{Activity, Next};
 use stomp_proto::server::{self, ConnectResponse, Delivery, ErrorResponse, SubscriptionId};
-use stomp_proto::{Client, ClientConfig, CloseReason, Limits, Role, Server, ServerConfig};
+use stomp_proto::{
+    Client, ClientConfig, CloseReason, HeartBeat, Limits, Role, Server, ServerConfig,
+};
 
 use crate::faults::{Fault, INJECTED};
 use crate::kinds::{AnyDriver, End, Kind};
@@ -275,6 +277,47 @@ pub(crate) fn unread_input_is_processed_before_a_timeout<K: Kind>() {
             receipt_written.wait();
         },
     );
+}
+
+/// The client sends three frames, and then neither reads nor writes.
+pub(crate) fn frames_survive_a_heart_beat_timeout_with_a_full_outbox<K: Kind>() {
+    let beats = HeartBeat::every(Duration::from_millis(400));
+    let [near, far] = connect([Fault::None; 2]);
+    let (is_full, has_closed) = (Barrier::new(2), Barrier::new(2));
+    let events = thread::scope(|scope| {
+        scope.spawn(|| {
+            let config = ClientConfig::new("/").heart_beat(beats);
+            let mut driver = K::open(Client::new(config, Instant::now().into()).unwrap(), near);
+            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            is_full.wait();
+            for _ in 0..3 {
+                driver.session().send(&request()).unwrap();
+            }
+            driver.flush().unwrap();
+            has_closed.wait();
+        });
+        let mut driver = K::open(server::<K>(Limits { max_outbox_len: 4 << 20, ..LIMITS }), far);
+        let Some(server::Event::Connect { responder, .. }) = driver.event() else { panic!() };
+        driver.session().accept(responder, &ConnectResponse::new("s").heart_beat(beats)).unwrap();
+        driver.flush().unwrap();
+        let subscription = driver.session().open_subscription("a").unwrap();
+        // A WebSocket takes the whole first message. The second keeps the outbox full.
+        for len in [3 << 20, 5 << 20] {
+            let delivery = Delivery::builder("/q").body(vec![b'x'; len]).build();
+            driver.session().deliver(subscription, &delivery, ()).unwrap();
+        }
+        is_full.wait();
+        let mut events = Vec::new();
+        while !matches!(events.last(), Some(server::Event::Closed { .. })) {
+            events.push(driver.event().unwrap());
+        }
+        has_closed.wait();
+        assert!(driver.session().outbox().len() > 4 << 20);
+        events
+    });
+    let [sends @ .., server::Event::Closed { reason, .. }] = &events[..] else { panic!() };
+    assert!(sends.iter().all(|event| matches!(event, server::Event::Send { .. })), "{events:?}");
+    assert_eq!((sends.len(), reason), (3, &CloseReason::PeerSilent));
 }
 
 pub(crate) fn silent_peer_times_out<K: Kind>() {

@@ -26,6 +26,7 @@ macro_rules! test_drivers {
                 failed_write_is_not_an_error_after_a_clean_disconnect,
                 unread_eof_does_not_confirm_disconnect,
                 unread_input_is_processed_before_a_timeout,
+                frames_survive_a_heart_beat_timeout_with_a_full_outbox,
                 silent_peer_times_out
             );
         }
