@@ -1,11 +1,16 @@
 //! A message while it is being built, and the rules for forwarding a received one.
 
+use bytes::Bytes;
 use stomp_proto::Headers;
 use stomp_proto::codec::ContentLength;
 
 use super::message::Message;
 use crate::task::Shared;
 use crate::task::call::OutgoingMessage;
+
+/// A forwarded body up to this many bytes is copied, because it can be a small part of its read
+/// buffer. The core's `relay` copies the same.
+const MAX_COPIED_BODY_LEN: usize = 64 << 10;
 
 /// The headers that belong to the session of a received message. The core's `relay` omits the same.
 const SESSION_HEADERS: [&str; 7] = [
@@ -79,7 +84,12 @@ impl Draft {
 
     pub(super) fn forward(&mut self, original: &Message, sender: &Shared) {
         let is_same_broker = sender.has_same_broker(&original.shared);
-        self.message.body = original.body().clone();
+        let body = original.body();
+        self.message.body = if body.len() <= MAX_COPIED_BODY_LEN {
+            Bytes::copy_from_slice(body)
+        } else {
+            body.clone()
+        };
         self.forwarded = Some(Forwarded {
             headers: forwardable(original.headers(), &self.message.destination, is_same_broker),
             had_length: original.header("content-length").is_some(),
@@ -123,6 +133,8 @@ fn forwardable(
     // Artemis discards a message whose duplicate id the address has seen. A bridge to any other
     // address or broker relies on that.
     let is_returning = is_same_broker && has_been_at(headers, destination);
+    // The prefix of `ADDRESS::QUEUE` need not match the address's type, which the message has.
+    let has_right_type = is_same_broker && names_queue_of_own_address(headers, destination);
     let omitted: [&[&str]; 4] =
         [&SESSION_HEADERS, &QUEUE_FLAGS, &QUEUE_ARGUMENTS, &ORIGINAL_HEADERS];
     let mut copies = Vec::new();
@@ -130,7 +142,9 @@ fn forwardable(
         let name = header.name();
         let is_omitted = match &*name {
             "persistent" => !is_persistent,
-            "destination-type" => contradicts_prefix(&header.value(), destination),
+            "destination-type" => {
+                !has_right_type && contradicts_prefix(&header.value(), destination)
+            }
             "_AMQ_DUPL_ID" => is_returning,
             name => omitted.iter().any(|names| names.contains(&name)),
         };
@@ -157,12 +171,20 @@ fn has_been_at(headers: Headers<'_>, destination: &str) -> bool {
     ["destination", "_AMQ_ORIG_ADDRESS"]
         .into_iter()
         .filter_map(|name| headers.get(name))
-        .any(|address| without_prefix(&address) == without_prefix(destination))
+        .any(|earlier| address(&earlier) == address(destination))
 }
 
-fn without_prefix(destination: &str) -> &str {
+/// Returns whether `destination` is `ADDRESS::QUEUE`, with the address of the message.
+fn names_queue_of_own_address(headers: Headers<'_>, destination: &str) -> bool {
+    destination.contains("::")
+        && headers.get("destination").is_some_and(|own| address(&own) == address(destination))
+}
+
+/// Returns a destination without its prefix, and without the queue of `ADDRESS::QUEUE`.
+fn address(destination: &str) -> &str {
     let name = destination.strip_prefix("/queue/").or_else(|| destination.strip_prefix("/topic/"));
-    name.unwrap_or(destination)
+    let name = name.unwrap_or(destination);
+    name.split_once("::").map_or(name, |(address, _)| address)
 }
 
 fn is_text(body: &[u8]) -> bool {

@@ -21,6 +21,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use stomp_proto::Frame;
+use stomp_proto::frame::Header;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -134,15 +135,23 @@ impl Default for Bounds {
 impl ReceivedMessage {
     /// Returns the approximate size in bytes of a compact copy of the message.
     pub(crate) fn len(&self) -> usize {
-        let headers = self.frame.headers().iter();
-        let head: usize =
-            headers.map(|header| header.name().len() + header.raw_value().len() + 2).sum();
-        size_of::<Self>() + head + self.frame.body().len()
+        let headers: usize = self.frame.headers().iter().map(line_len).sum();
+        let malformed: usize = self.frame.malformed_headers().map(|line| line.len() + 1).sum();
+        size_of::<Self>() + headers + malformed + self.frame.body().len()
     }
 
     fn session(&self) -> Option<u64> {
         self.ticket.as_ref().map(|ticket| ticket.session)
     }
+}
+
+/// Returns the length of a header's line, including its LF.
+fn line_len(header: Header<'_>) -> usize {
+    // STOMP 1.0 allows padding before the value, which `raw_value` omits and the frame keeps.
+    let start = header.raw_name().as_ptr().addr();
+    let end = header.raw_value().as_ptr_range().end.addr();
+    debug_assert!(start < end, "the name and the value are parts of one line");
+    end.saturating_sub(start) + 1
 }
 
 impl QueueState {

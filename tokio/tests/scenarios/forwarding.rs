@@ -230,6 +230,36 @@ async fn destination_type_is_omitted_only_if_it_contradicts_the_prefix() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn destination_type_is_kept_for_a_queue_of_the_own_address() {
+    for (kind, source, destination, is_copied) in [
+        ("MULTICAST", "/topic/a", "/queue/a::q", true),
+        ("MULTICAST", "a", "/queue/a::q", true),
+        ("MULTICAST", "/queue/a::q", "/queue/a::r", true),
+        ("ANYCAST", "/queue/a", "/topic/a::q", true),
+        ("MULTICAST", "/topic/a", "/queue/a", false),
+        ("MULTICAST", "/topic/a", "/queue/b::a", false),
+        ("MULTICAST", "/topic/a", "/queue/ab::q", false),
+        ("MULTICAST", "/topic/DLQ", "/queue/a::q", false),
+    ] {
+        let headers = format!("destination-type:{kind}\n_AMQ_ORIG_ADDRESS:a\n");
+        let mut session = Session::receive_from(source, &headers, "").await;
+        let has_type = session.copy_has(destination, "destination-type").await;
+        assert_eq!(has_type, is_copied, "{kind} from {source} to {destination}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn qualified_name_on_another_broker_is_another_address() {
+    let headers = "destination-type:MULTICAST\n_AMQ_DUPL_ID:1\n";
+    for (name, is_copied) in [("destination-type", false), ("_AMQ_DUPL_ID", true)] {
+        let source = Session::receive_from("/topic/a", headers, "").await;
+        let mut mirror = Session::receive("", "").await;
+        mirror.original = source.original;
+        assert_eq!(mirror.copy_has("/queue/a::q", name).await, is_copied, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn duplicate_id_is_omitted_only_if_the_copy_returns_to_its_address() {
     for (source, headers, destination, is_copied) in [
         ("/queue/a", "", "/queue/a", false),
@@ -243,6 +273,12 @@ async fn duplicate_id_is_omitted_only_if_the_copy_returns_to_its_address() {
         ("/queue/a", "", "/queue/a.failed", true),
         ("/queue/a", "", "/exchange/a", true),
         ("/queue/a", "", "/queue//topic/a", true),
+        ("/queue/a", "", "/queue/a::q", false),
+        ("a", "", "a::q", false),
+        ("/queue/a::q", "", "/queue/a", false),
+        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:a\n", "a::q", false),
+        ("/queue/a", "", "/queue/b::a", true),
+        ("/queue/a", "", "/queue/a:q", true),
     ] {
         let headers = format!("_AMQ_DUPL_ID:1\n{headers}");
         let mut session = Session::receive_from(source, &headers, "").await;

@@ -20,6 +20,7 @@ mod relay;
 mod requests;
 mod resending;
 mod resubscribing;
+mod retention;
 mod scheduling;
 mod sending;
 mod splitting;
