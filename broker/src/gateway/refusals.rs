@@ -3,6 +3,33 @@
 use stomp_proto::destination::{DestinationError, Kind, PlanError, PlannerLimit};
 use stomp_proto::frame::name;
 use stomp_proto::server::ErrorResponse;
+use tracing::info;
+
+/// The length in bytes after which a reason is cut in the log. A destination can fill a frame head.
+const MAX_REASON_LEN: usize = 512;
+
+/// Logs why the planner refused a request, and returns its ERROR. Some clients do not show an ERROR.
+pub(super) fn refuse(session: &str, error: &PlanError) -> ErrorResponse {
+    info!(session, reason = %log_line(&error.to_string()), "request refused");
+    failure(error)
+}
+
+/// Escapes and shortens a reason. A program that embeds the broker may have a log that does neither.
+fn log_line(reason: &str) -> String {
+    let mut line = String::new();
+    for character in reason.chars() {
+        if line.len() >= MAX_REASON_LEN {
+            line.push_str("...");
+            break;
+        }
+        match character {
+            // The planner has already quoted and escaped most values.
+            '"' | '\'' | '\\' => line.push(character),
+            _ => line.extend(character.escape_debug()),
+        }
+    }
+    line
+}
 
 pub(super) fn failure(error: &PlanError) -> ErrorResponse {
     let failure = ErrorResponse::new(error.message()).explanation(error.body());

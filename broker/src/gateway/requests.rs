@@ -14,7 +14,7 @@ use stomp_proto::server::{
 use stomp_proto::{CloseReason, HeartBeat, ProtocolError, Refused};
 use tracing::{info, warn};
 
-use super::refusals::{failure, no_browsing, no_selectors, timed_out_while_waiting};
+use super::refusals::{no_browsing, no_selectors, refuse, timed_out_while_waiting};
 use super::{Bridge, Server, Stage};
 use crate::backend::{Channel, Departure, Job, Login, Outcome, Outgoing, Submitted};
 use crate::config::Selectors;
@@ -118,8 +118,10 @@ impl<C: Channel> Bridge<C> {
         server: &mut Server<C>,
         frame: &'a SendFrame,
     ) -> Result<Job<'a, C::Token>, ErrorResponse> {
-        let plan =
-            self.planner.send(frame.headers(), names::queue).map_err(|error| failure(&error))?;
+        let plan = self
+            .planner
+            .send(frame.headers(), names::queue)
+            .map_err(|error| refuse(&self.session, &error))?;
         for action in &plan {
             let Action::Consume { tag, .. } = action else { continue };
             let id = tag.subscription_id().unwrap_or_default();
@@ -158,7 +160,7 @@ impl<C: Channel> Bridge<C> {
                 let submitted = self.channel.subscribe(job, responder.wants_receipt());
                 self.answer(server, submitted, responder);
             }
-            Err(error) => self.fail(server, responder, failure(&error)),
+            Err(error) => self.fail(server, responder, refuse(&self.session, &error)),
         }
     }
 
@@ -173,7 +175,7 @@ impl<C: Channel> Bridge<C> {
             Ok(plan) => {
                 self.submit(server, vec![Job::Carry { plan, message: None }], responder);
             }
-            Err(error) => self.fail(server, responder, failure(&error)),
+            Err(error) => self.fail(server, responder, refuse(&self.session, &error)),
         }
     }
 

@@ -194,6 +194,35 @@ async fn log_reports_messages_that_are_dropped_or_not_stored() {
 }
 
 #[tokio::test]
+async fn log_names_a_refused_destination_on_one_short_line() {
+    let long = format!("/long/{}", "\u{1b}".repeat(30_000));
+    for command in ["SEND", "SUBSCRIBE"] {
+        for (destination, logged) in [
+            ("/queue/accepted", None),
+            ("/queue/house/monitor", Some("/house/monitor")),
+            ("/user/a\\nb\u{202e}", Some(r"/user/a\nb\u{202e}")),
+            (&*long, Some(r"/long/\u{1b}")),
+        ] {
+            let program = spawn_broker(&["--tcp", "127.0.0.1:0"]);
+            let mut wire = Wire::open(program.address("tcp")).await;
+            let request =
+                format!("{command}\ndestination:{destination}\nid:secret\nh:secret\n\n\0");
+            wire.send(&format!("CONNECT\naccept-version:1.2\n\n\0{request}DISCONNECT\n\n\0")).await;
+            wire.receive_to_end().await;
+            drop(wire);
+            let log = program.terminate();
+            let lines: Vec<_> =
+                log.lines().filter(|line| line.contains("request refused")).collect();
+            assert_eq!(lines.len(), usize::from(logged.is_some()), "{log}");
+            if let Some(logged) = logged {
+                assert!(lines[0].contains(logged) && lines[0].len() < 1000, "{log}");
+            }
+            assert!(!log.contains("secret"), "{log}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn refusal_by_a_limit_names_its_option_and_queue() {
     let check = async |option, value, destination, queue| {
         let program =
