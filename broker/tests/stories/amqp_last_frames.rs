@@ -7,7 +7,7 @@ use crate::amqp_promises::{connected, declare, send_jobs, subscribe_frame, text}
 use crate::amqp_stalls::{disconnect_during_stall, next_jobs, quorum_worker};
 use crate::support::{TestBroker, Wire, header};
 
-const MANUAL: &str = include_str!("../../../docs/broker.md");
+const MANUAL: &str = include_str!("../../../docs/broker-amqp.md");
 const QUEUE: &str = "/amq/queue/a";
 /// The broker treats a quorum queue differently once it has recognised it.
 const QUEUE_TYPES: [(&str, bool); 3] = [("classic", false), ("quorum", false), ("quorum", true)];
