@@ -1,14 +1,11 @@
 //! Configures the allocator to return freed memory to the operating system.
-//!
-//! lapin allocates 8 MiB of zeroed buffers for each session and touches little of them. With default
-//! settings glibc and mimalloc write the zeros, and they and snmalloc keep much of the memory afterwards.
 
 #[cfg(not(feature = "jemalloc"))]
 #[expect(unsafe_code, reason = "glibc's allocator has only a C interface")]
 pub(crate) fn configure() -> std::io::Result<()> {
     use std::thread;
 
-    // By default glibc raises the mmap threshold whenever it frees a mapped block, so lapin's buffers
+    // By default glibc raises the mmap threshold whenever it frees a mapped block, so large messages
     // end up on the heap. A fixed one also fixes the trim threshold, at a value that is too small for
     // the read buffers of busy connections.
     for (parameter, bytes) in [(libc::M_MMAP_THRESHOLD, 1 << 20), (libc::M_TRIM_THRESHOLD, 4 << 20)]

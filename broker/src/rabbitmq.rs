@@ -37,7 +37,7 @@ pub(crate) struct RabbitMq {
     /// Give every client the virtual host of the URI, regardless of its `host` header
     #[arg(long, requires = "uri")]
     ignore_host: bool,
-    /// Maximum number of sessions. Each takes a thread and up to 8 MiB. Further clients are refused
+    /// Maximum number of sessions. Each takes a thread and an AMQP connection. Further clients are refused
     #[arg(long, value_name = "NUMBER", default_value = "300", requires = "uri")]
     max_sessions: NonZeroUsize,
     /// Maximum number of logins that RabbitMQ checks at a time. Further logins wait

@@ -27,10 +27,8 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// A backend that keeps its queues in RabbitMQ, over AMQP 0-9-1.
 ///
-/// Each session has its own AMQP connection with up to 8 MiB of buffers, and at most 256 requests
-/// or 1 MiB in flight. By default glibc keeps these buffers after the session ends. Set
-/// `MALLOC_MMAP_THRESHOLD_=1048576`, or configure the allocator as the binary does in
-/// `allocator.rs`.
+/// Each session has its own AMQP connection with a thread, and at most 256 requests or 1 MiB in
+/// flight.
 ///
 /// The `destination` of a SEND travels in the AMQP header `x-stomp-destination`. STOMP clients
 /// cannot set that header, and it is ignored unless it matches the route that the message took.
@@ -182,7 +180,7 @@ impl Amqp {
     /// Sets the `consumer_timeout` that RabbitMQ is configured with. Default: 30 min; minimum: 1 s.
     ///
     /// A message that waits for a paused subscriber in `auto` mode is acknowledged within half of
-    /// this time, so that RabbitMQ does not close the channel.
+    /// this time, so that RabbitMQ does not end the subscription.
     #[must_use]
     pub fn consumer_timeout(mut self, timeout: Duration) -> Self {
         self.consumer_timeout = timeout.clamp(Duration::from_secs(1), MAX_TIMEOUT);
@@ -290,11 +288,11 @@ impl fmt::Debug for Amqp {
 
 /// Limits on the connections of the [`Amqp`] backend.
 ///
-/// Each connection has a thread and two 4 MiB buffers, which become resident as they are used.
+/// Each connection has a thread and two 64 KiB buffers, which grow for larger AMQP frames.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AmqpLimits {
     /// The maximum number of sessions. Further clients get the ERROR `too many sessions`. 0 is
-    /// treated as 1. Default: 300, which can use up to 2.4 GiB.
+    /// treated as 1. Default: 300.
     pub max_sessions: usize,
     /// The maximum number of logins that RabbitMQ checks at a time. Further logins wait, up to
     /// [`Amqp::request_timeout`]. 0 is treated as 1. Default: 32.

@@ -89,8 +89,7 @@ impl Endpoint {
                 uri.query.auth_mechanism = Some(SASLMechanism::Plain);
             }
         }
-        // Without `frame_max`, lapin allocates two buffers of 32 frames of whatever size the server
-        // proposes.
+        // Without `frame_max`, lapin's buffers can grow to whatever size the server proposes.
         uri.query.frame_max.get_or_insert(FRAME_MAX);
         let properties =
             ConnectionProperties::default().with_connection_name(env!("CARGO_PKG_NAME").into());
@@ -151,7 +150,7 @@ fn timed_out(_: impl Sized) -> io::Error {
 /// Shuts the socket down on drop.
 ///
 /// A lapin connection that is blocked, or gets no answer to its TLS handshake or login, keeps its
-/// thread and 8 MiB until the socket closes.
+/// thread until the socket closes.
 #[derive(Default)]
 struct Guard(Arc<Mutex<GuardedSocket>>);
 

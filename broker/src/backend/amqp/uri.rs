@@ -1,7 +1,7 @@
 //! Parses AMQP URIs. Errors never quote the input, because it contains a password.
 
 use lapin::uri::{AMQPScheme, AMQPUri};
-use url::{Host, Url};
+use url::Url;
 
 /// The maximum length of a virtual host name in bytes. AMQP encodes it in one byte.
 pub(super) const MAX_VIRTUAL_HOST: usize = 255;
@@ -9,6 +9,8 @@ pub(super) const MAX_VIRTUAL_HOST: usize = 255;
 /// The TLS parameters of RabbitMQ's Erlang client, which lapin would ignore.
 const TLS_PARAMETERS: [&str; 5] =
     ["cacertfile", "certfile", "keyfile", "server_name_indication", "verify"];
+
+const NOT_A_URI: &str = "not an AMQP URI; expected amqp[s]://user:password@host:port/vhost";
 
 pub(super) fn parse(text: &str) -> Result<AMQPUri, String> {
     if let Some(delimiter) = unescaped_delimiter(text) {
@@ -18,16 +20,15 @@ pub(super) fn parse(text: &str) -> Result<AMQPUri, String> {
             u32::from(delimiter)
         ));
     }
-    let (Ok(mut uri), Ok(url)) = (text.parse::<AMQPUri>(), Url::parse(text)) else {
-        return Err("not an AMQP URI; expected amqp[s]://user:password@host:port/vhost".into());
-    };
-    // lapin's parser replaces an IPv6 literal with `localhost`.
-    if let Some(Host::Ipv6(address)) = url.host() {
-        uri.authority.host = address.to_string();
-    }
-    if uri.vhost.len() > MAX_VIRTUAL_HOST {
-        return Err("the name of the virtual host exceeds 255 bytes".into());
-    }
+    let url = Url::parse(text).map_err(|_| NOT_A_URI)?;
+    // lapin's errors can quote the input.
+    let uri = for_lapin(text, &url).parse::<AMQPUri>().map_err(|error| {
+        if error.contains("255 bytes") {
+            "the name of the virtual host exceeds 255 bytes, or contains NUL"
+        } else {
+            NOT_A_URI
+        }
+    })?;
     if uri.scheme == AMQPScheme::AMQPS {
         for (name, value) in url.query_pairs() {
             if TLS_PARAMETERS.contains(&&*name) && value != "verify_peer" {
@@ -39,6 +40,16 @@ pub(super) fn parse(text: &str) -> Result<AMQPUri, String> {
         }
     }
     Ok(uri)
+}
+
+/// Rewrites two forms that the broker accepts and lapin refuses: a fragment, and `amqp:/vhost`.
+fn for_lapin(text: &str, url: &Url) -> String {
+    let text = text.split_once('#').map_or(text, |(before, _)| before);
+    if url.has_authority() || url.cannot_be_a_base() {
+        text.to_owned()
+    } else {
+        text.replacen(':', "://", 1)
+    }
 }
 
 /// Returns whether the host, port and virtual host may really be parts of a user and password.
@@ -189,6 +200,38 @@ mod tests {
         for text in ["amqp://mq:5673/team%40prod", "amqp://mq/team@prod", "amqp://u:p@s@mq/%2f"] {
             assert!(!is_ambiguous(text), "{text}");
         }
+    }
+
+    #[test]
+    fn fragment_and_missing_authority_are_accepted() {
+        for (text, plain) in [
+            ("amqp://u:p@mq/v#note", "amqp://u:p@mq/v"),
+            ("amqp://mq/v?heartbeat=5#note", "amqp://mq/v?heartbeat=5"),
+            ("amqp:/v", "amqp://localhost/v"),
+        ] {
+            assert_eq!(parse(text).unwrap(), parse(plain).unwrap(), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_an_absent_user_or_password_is_guest() {
+        for (userinfo, expected) in [
+            ("", ("guest", "guest")),
+            ("u@", ("u", "guest")),
+            ("u:@", ("u", "")),
+            (":p@", ("", "p")),
+            ("@", ("", "guest")),
+        ] {
+            let read = parse(&format!("amqp://{userinfo}mq")).unwrap().authority.userinfo;
+            assert_eq!((&*read.username, &*read.password), expected, "{userinfo}");
+        }
+    }
+
+    #[test]
+    fn long_virtual_host_is_named_as_the_cause() {
+        let with_len = |len| parse(&format!("amqp://mq/{}", "v".repeat(len)));
+        assert!(with_len(MAX_VIRTUAL_HOST).is_ok());
+        assert!(with_len(MAX_VIRTUAL_HOST + 1).unwrap_err().contains("exceeds 255 bytes"));
     }
 
     #[test]

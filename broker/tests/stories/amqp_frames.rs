@@ -1,0 +1,100 @@
+//! Tests that read or change the AMQP frames between the broker and RabbitMQ.
+
+use stomp_broker::Config;
+use stomp_broker::backend::Amqp;
+use stomp_proto::client::{SendRequest, SubscribeRequest};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
+
+use crate::amqp::{start, uri};
+use crate::support::{TestBroker, delete_queues, start_with_backend, within};
+
+/// The class and method ids of `connection.close`.
+const CONNECTION_CLOSE: [u8; 4] = [0, 10, 0, 50];
+
+/// Starts a broker for one session, and passes each frame that it sends through `edit`. The task
+/// returns the payload of the last frame.
+async fn start_with_proxy(
+    edit: impl Fn(&mut [u8]) + Send + 'static,
+) -> (TestBroker, JoinHandle<Vec<u8>>) {
+    let target = uri();
+    let (credentials, location) = target.rsplit_once('@').unwrap();
+    let (address, vhost) = location.split_once('/').unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let uri = format!("{credentials}@{}/{vhost}", listener.local_addr().unwrap());
+    let (mut from_server, mut to_server) = TcpStream::connect(address).await.unwrap().into_split();
+    let proxy = tokio::spawn(async move {
+        let (mut from_broker, mut to_broker) = listener.accept().await.unwrap().0.into_split();
+        tokio::spawn(async move { copy(&mut from_server, &mut to_broker).await });
+        let protocol_header = from_broker.read_u64().await.unwrap();
+        to_server.write_u64(protocol_header).await.unwrap();
+        let mut head = [0; 7];
+        let mut payload = Vec::new();
+        while from_broker.read_exact(&mut head).await.is_ok() {
+            let len = u32::from_be_bytes(head[3..].try_into().unwrap());
+            payload.resize(len as usize + 1, 0);
+            from_broker.read_exact(&mut payload).await.unwrap();
+            edit(&mut payload);
+            to_server.write_all(&[&head[..], &payload].concat()).await.unwrap();
+        }
+        payload
+    });
+    (start_with_backend(Config::default(), Amqp::new(&uri).unwrap()).await, proxy)
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn session_with_a_transaction_closes_its_connection_in_order() {
+    let sends = "SEND\ndestination:/topic/a\ntransaction:t\n\n\0".repeat(2);
+    // The transaction's channel closes on another thread, so one session could pass by chance.
+    for _ in 0..20 {
+        let (broker, last_frame) = start_with_proxy(|_| ()).await;
+        let mut wire = broker.wire().await;
+        wire.send("CONNECT\naccept-version:1.2\n\n\0").await;
+        wire.send(&format!("BEGIN\ntransaction:t\n\n\0{sends}")).await;
+        wire.request("COMMIT\ntransaction:t\nreceipt:r\n\n\0").await;
+        wire.request("DISCONNECT\nreceipt:r\n\n\0").await;
+        assert_eq!(within(last_frame).await.unwrap()[..4], CONNECTION_CLOSE);
+    }
+}
+
+/// Encodes `depth` nested AMQP arrays. lapin refuses to encode deep ones.
+fn nested_arrays(depth: u32) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for inner in (0..depth).rev() {
+        bytes.push(b'A');
+        bytes.extend((5 * inner).to_be_bytes());
+    }
+    bytes
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn deeply_nested_header_ends_only_the_session_that_receives_it() {
+    let broker = start().await;
+    let mut bystander = broker.client().await;
+    for (depth, is_readable) in [(32, true), (5000, false)] {
+        let arrays = nested_arrays(depth);
+        // A string has five bytes of type and length before its text.
+        let placeholder = "~".repeat(arrays.len() - 5);
+        let (producer, _proxy) = start_with_proxy(move |payload| {
+            if let Some(text) = memchr::memmem::find(payload, b"~~~~~~~~") {
+                payload[text - 5..][..arrays.len()].copy_from_slice(&arrays);
+            }
+        })
+        .await;
+        let request = SendRequest::new("/queue/a").header("h", &placeholder);
+        producer.client().await.request(request).await;
+        let mut consumer = broker.client().await;
+        consumer.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
+        if is_readable {
+            assert_eq!(consumer.message().await.headers().get("h"), None);
+            consumer.disconnect().await;
+        } else {
+            assert_eq!(consumer.error().await.0, "message cannot be read");
+        }
+    }
+    bystander.send("/queue/b", "still served").await;
+    within(delete_queues(&uri())).await;
+}
