@@ -91,7 +91,12 @@ impl Inbox {
     /// Takes the frame that was found.
     #[inline]
     pub(super) fn take_frame(&mut self, layout: Layout) -> Frame {
-        let bytes = self.retention.take(self.decoder.buffer(), layout);
+        let buffer = self.decoder.buffer();
+        let bytes = if self.retention.may_share(layout.len) {
+            buffer.split_to(layout.consumed()).freeze()
+        } else {
+            self.retention.take_copy(buffer, layout.consumed())
+        };
         self.decoder.found_frame(layout, bytes)
     }
 

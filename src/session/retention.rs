@@ -6,7 +6,6 @@
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::outbox::SHARE_FROM;
-use crate::codec::Layout;
 
 /// A received body up to this length can be a small part of its buffer, so a queue copies it.
 pub(crate) const SMALL_LEN: usize = 64 << 10;
@@ -24,14 +23,15 @@ pub(crate) fn body_for_outbox(body: &Bytes) -> Bytes {
     }
 }
 
-/// Takes frames out of the read buffer, so that each keeps at most 8 times its body or 512 KiB
+/// Decides how frames leave the read buffer, so that each keeps at most 8 times its body or 512 KiB
 /// allocated, whichever is more. Only a head that is larger by itself exceeds that.
 ///
 /// A frame shares the buffer if its body, or the last read up to [`SMALL_LEN`], is at least a
-/// quarter of `buffer_len`. Any other frame is copied. The bound holds because:
+/// quarter of the buffer's capacity after its last rise. Any other frame is copied. The bound holds
+/// because:
 ///
-/// * The buffer's allocation is at most twice `buffer_len`. `BytesMut` reports only the capacity
-///   that follows the decoded bytes. That is the whole allocation if the buffer is new or has been
+/// * The buffer's allocation is at most twice that capacity. `BytesMut` reports only the capacity
+///   that follows the decoded bytes, which is the whole allocation if the buffer is new or has been
 ///   rewound. A buffer that grows in place can keep its decoded bytes, but it at least doubles.
 /// * An allocation cannot grow while a frame shares it.
 /// * `copies` holds frames of up to [`SMALL_LEN`] bytes, and grows only for one that does not fit,
@@ -42,8 +42,8 @@ pub(crate) fn body_for_outbox(body: &Bytes) -> Bytes {
 pub(super) struct Retention {
     /// The buffer's capacity at the last poll. Decoding lowers it, and only `reserve` raises it.
     capacity: usize,
-    /// The capacity after its last rise.
-    buffer_len: usize,
+    /// A quarter of the capacity after its last rise.
+    quarter: usize,
     /// The length of the last read, from [`MIN_READ_LEN`] to [`SMALL_LEN`].
     read_len: usize,
     /// Small frames are copied here, which needs no allocation once the earlier ones are dropped.
@@ -56,7 +56,7 @@ impl Retention {
     pub(super) fn new() -> Self {
         Self {
             capacity: 0,
-            buffer_len: 0,
+            quarter: 0,
             read_len: MIN_READ_LEN,
             copies: BytesMut::new(),
             copied_len: 0,
@@ -68,7 +68,7 @@ impl Retention {
     #[inline]
     pub(super) fn note_capacity(&mut self, capacity: usize) {
         if capacity > self.capacity {
-            self.buffer_len = capacity;
+            self.quarter = capacity.div_ceil(4);
         }
         self.capacity = capacity;
     }
@@ -79,17 +79,14 @@ impl Retention {
         self.read_len = len.clamp(MIN_READ_LEN, SMALL_LEN);
     }
 
-    /// Removes a frame's bytes from the start of `buffer`.
+    /// Whether a frame with a body of this length may share the buffer.
     #[inline]
-    pub(super) fn take(&mut self, buffer: &mut BytesMut, layout: Layout) -> Bytes {
-        if layout.len.max(self.read_len) >= self.buffer_len.div_ceil(4) {
-            buffer.split_to(layout.consumed()).freeze()
-        } else {
-            self.take_copy(buffer, layout.consumed())
-        }
+    pub(super) fn may_share(&self, body_len: usize) -> bool {
+        self.read_len >= self.quarter || body_len >= self.quarter
     }
 
-    fn take_copy(&mut self, buffer: &mut BytesMut, len: usize) -> Bytes {
+    /// Removes a frame of `len` bytes from the start of `buffer`, and returns a copy.
+    pub(super) fn take_copy(&mut self, buffer: &mut BytesMut, len: usize) -> Bytes {
         let frame = buffer.get(..len).unwrap_or_default();
         let copy = if len <= SMALL_LEN {
             self.copies.extend_from_slice(frame);
@@ -105,6 +102,6 @@ impl Retention {
     /// Whether copying frames has cost so much that a smaller buffer would be cheaper, even if it
     /// has to grow again.
     pub(super) fn is_oversized(&self) -> bool {
-        self.copied_len > self.buffer_len / 4
+        self.copied_len > self.quarter
     }
 }
