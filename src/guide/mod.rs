@@ -19,10 +19,11 @@
 //! Each page can be read on its own. The `client`, `broker` and `embedded` pages pass bytes in and
 //! out by hand, so that you can see what is on the wire.
 
-// The tests of examples/programs check that each page shows the programs that the tests run.
+// The tests of examples/programs check that each page shows or links the programs that the tests run.
 //
 // A page links to another by its file, for readers of the repository. The first definition of a link
-// counts, so the doc comments below replace those links for rustdoc.
+// counts, so the doc comments below replace those links for rustdoc. If rustdoc does not show the file,
+// the link's text names it, and the link leads to its own section.
 
 /// [a-slow-handler-gets-handled-messages-again]: crate::guide::pitfalls#a-slow-handler-gets-handled-messages-again
 /// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
@@ -62,6 +63,8 @@ pub mod embedded {}
 #[doc = include_str!("loops.md")]
 pub mod loops {}
 
+/// [chat-source]: #a-chat-server-on-axum
+///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("websocket.md")]
 pub mod websocket {}
@@ -71,13 +74,16 @@ pub mod websocket {}
 pub mod threads {}
 
 /// [an-asynchronous-store]: crate::guide::broker#an-asynchronous-store
+/// [store-source]: #the-program
 ///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("store.md")]
 pub mod store {}
 
+/// [gateway-source]: #the-program
 /// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
 /// [the-receipt-of-an-ack-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive
+/// [threads-page]: crate::guide::threads
 ///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("gateway.md")]
@@ -93,6 +99,7 @@ pub mod embassy {}
 /// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
 /// [an-ack-removes-another-subscriptions-messages]: crate::guide::pitfalls#an-ack-removes-another-subscriptions-messages
 /// [errors-page]: crate::guide::errors
+/// [library-source]: #two-tasks-on-a-real-broker
 /// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
 /// [the-receipt-of-a-send-in-a-transaction-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-a-send-in-a-transaction-does-not-arrive
 /// [the-receipt-of-an-ack-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive

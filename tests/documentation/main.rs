@@ -297,14 +297,18 @@ fn resolves(page: &Path, link: &str, within: &[PathBuf]) -> bool {
         && (anchor.is_empty() || has_heading(&target, anchor))
 }
 
-/// Forges and rustdoc derive the same anchor from a heading.
 fn has_heading(page: &Path, anchor: &str) -> bool {
+    has_anchor(&read(page), anchor)
+}
+
+/// Forges and rustdoc derive the same anchor from a heading.
+fn has_anchor(markdown: &str, anchor: &str) -> bool {
     let is_its_heading = |line: &str| {
         let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
         let is_punctuation = |c: char| !c.is_alphanumeric() && c != '-' && c != '_';
         line.starts_with('#') && title.replace(is_punctuation, "") == anchor
     };
-    prose(&read(page)).any(is_its_heading)
+    prose(markdown).any(is_its_heading)
 }
 
 /// Returns the lines outside code blocks.

@@ -1,12 +1,14 @@
 //! Checks that the pages that rustdoc includes can also be read as files.
 //!
 //! A link between them has two definitions: a relative path in the page, and a path for rustdoc in the
-//! doc comment before its `include_str!`.
+//! doc comment before its `include_str!`. So has a link to a section of a doc comment, whose relative path
+//! is that of the source file, and a link to a file that rustdoc does not show, which there leads to a
+//! heading of its own page.
 
 use std::path::{Path, PathBuf};
 
 use crate::guide_links::{documentation, page_of};
-use crate::{files, link_targets, links, prose, read, root};
+use crate::{files, has_anchor, link_targets, links, prose, read, root};
 
 /// The source files that include pages, each after its package.
 const SOURCES: [(&str, &str); 3] =
@@ -32,7 +34,14 @@ fn every_guide_page_is_checked() {
 #[test]
 fn a_link_that_differs_or_works_in_only_one_place_is_reported() {
     let linked = "[text][a]\n\n[a]: client.md#time";
+    let source = "[text][a]\n\n[a]: ../driver/mod.rs";
+    let program = "# Program\n\n[text][a]\n\n[a]: ../../examples/programs/src/bin/chat.rs";
     for (text, comment, expected) in [
+        (source, "[a]: crate::driver#back-pressure", None),
+        (source, "[a]: crate::Io#rules-for-drivers", Some("a")),
+        (program, "[a]: #program", None),
+        (program, "[a]: #time", Some("a")),
+        ("# Time\n\n[text][a]\n\n[a]: client.md#time", "[a]: #time", Some("a")),
         (linked, "[a]: crate::guide::client#time", None),
         ("[item](crate::Client), [heading](#time)", "", None),
         (linked, "[a]: crate::guide::client#disconnecting", Some("a")),
@@ -113,7 +122,15 @@ impl Page {
         let (file, file_anchor) = split_anchor(in_file);
         let (module, module_anchor) = split_anchor(in_rustdoc);
         let Ok(file) = self.path.with_file_name(file).canonicalize() else { return false };
-        page_of(&self.package, module) == Some(file) && file_anchor == module_anchor
+        if let Some(page) = page_of(&self.package, module) {
+            return page == file && file_anchor == module_anchor;
+        }
+        if module.is_empty() {
+            let is_in_rustdoc = pages().iter().any(|page| page.path == file);
+            return !is_in_rustdoc && has_anchor(&self.text, module_anchor);
+        }
+        let is_source = file.extension().is_some_and(|extension| extension == "rs");
+        is_source && has_anchor(&documentation(&file, &read(&file)), module_anchor)
     }
 
     fn replaced(&self) -> impl Iterator<Item = &str> {

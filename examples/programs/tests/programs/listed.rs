@@ -1,19 +1,20 @@
-//! Checks that each program in the README and the guide matches its source file, and has a test.
+//! Checks that each program in the README and the guide matches or links its source file, and has a test.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// The pages that print the programs of this package, each with its programs in order.
-const PAGES: [(&str, &[&str]); 8] = [
-    ("README.md", &["hello"]),
-    ("src/guide/loops.md", &["client", "tls", "server", "smol", "by_hand", "codec"]),
-    ("src/guide/websocket.md", &["chat", "websocket"]),
-    ("src/guide/threads.md", &["threads", "tasks"]),
-    ("src/guide/store.md", &["store"]),
-    ("src/guide/gateway.md", &["gateway"]),
-    ("src/guide/embassy.md", &["embassy"]),
-    ("src/guide/library.md", &["library"]),
+/// The pages about the programs of this package: each with those that it prints, in order, and those
+/// that it links.
+const PAGES: [(&str, &[&str], &[&str]); 8] = [
+    ("README.md", &["hello"], &[]),
+    ("src/guide/loops.md", &["client", "tls", "server", "smol", "by_hand", "codec"], &[]),
+    ("src/guide/websocket.md", &["websocket"], &["chat"]),
+    ("src/guide/threads.md", &["threads", "tasks"], &[]),
+    ("src/guide/store.md", &[], &["store"]),
+    ("src/guide/gateway.md", &[], &["gateway"]),
+    ("src/guide/embassy.md", &["embassy"], &[]),
+    ("src/guide/library.md", &[], &["library"]),
 ];
 
 /// The pages whose first block is a program of `src/guide`, followed by the `main` of a doc test.
@@ -31,8 +32,7 @@ const EXCERPT: &str = "// examples/programs/";
 
 #[test]
 fn printed_programs_are_the_binaries() {
-    let mut names = BTreeSet::new();
-    for (page, programs) in PAGES {
+    for (page, programs, _) in PAGES {
         let printed: Vec<_> =
             rust_blocks(&read(page)).filter(|block| !block.starts_with(EXCERPT)).collect();
         assert_eq!(printed.len(), programs.len(), "{page}");
@@ -41,6 +41,25 @@ fn printed_programs_are_the_binaries() {
             let (title, program) = file.split_once("\n\n").unwrap();
             assert!(title.starts_with("//! "), "{name}");
             assert!(program == printed, "{name} differs from what {page} prints");
+        }
+    }
+}
+
+#[test]
+fn long_programs_are_linked() {
+    for (page, _, linked) in PAGES {
+        for name in linked {
+            let link = format!("]: ../../examples/programs/src/bin/{name}.rs\n");
+            assert!(read(page).contains(&link), "{page} does not link {name}");
+        }
+    }
+}
+
+#[test]
+fn every_binary_has_a_page_and_a_test() {
+    let mut names = BTreeSet::new();
+    for (_, printed, linked) in PAGES {
+        for name in printed.iter().chain(linked) {
             let suite = match *name {
                 "smol" | "by_hand" | "embassy" => "client",
                 "library" => "library/program",
@@ -58,7 +77,7 @@ fn printed_programs_are_the_binaries() {
 #[test]
 fn excerpts_match_their_source() {
     let mut count = 0;
-    for (page, _) in PAGES {
+    for (page, ..) in PAGES {
         for block in rust_blocks(&read(page)) {
             let Some(block) = block.strip_prefix(EXCERPT) else { continue };
             let (path, excerpt) = block.split_once('\n').unwrap();
