@@ -40,7 +40,9 @@
 pub mod client {}
 
 /// [a-server-on-tokio]: crate::guide::loops#a-server-on-tokio
+/// [back-pressure]: crate::driver#back-pressure
 /// [gateway-page]: crate::guide::gateway
+/// [late-answers]: crate::server::Responder#late-answers
 /// [store-page]: crate::guide::store
 /// [time]: crate::guide::client#time
 ///
@@ -55,20 +57,25 @@ pub mod broker {}
 pub mod embedded {}
 
 // The programs of these pages need a peer and other crates, so they are not doc tests.
+/// [back-pressure]: crate::driver#back-pressure
 /// [disconnecting]: crate::guide::client#disconnecting
 /// [embassy-page]: crate::guide::embassy
+/// [rules-for-drivers]: crate::Io#rules-for-drivers
 /// [websocket-page]: crate::guide::websocket
 ///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("loops.md")]
 pub mod loops {}
 
+/// [back-pressure]: crate::driver#back-pressure
 /// [chat-source]: #a-chat-server-on-axum
 ///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("websocket.md")]
 pub mod websocket {}
 
+/// [back-pressure]: crate::driver#back-pressure
+///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("threads.md")]
 pub mod threads {}
@@ -80,6 +87,7 @@ pub mod threads {}
 #[doc = include_str!("store.md")]
 pub mod store {}
 
+/// [back-pressure]: crate::driver#back-pressure
 /// [gateway-source]: #the-program
 /// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
 /// [the-receipt-of-an-ack-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive
@@ -90,6 +98,7 @@ pub mod store {}
 pub mod gateway {}
 
 /// [embedded-page]: crate::guide::embedded
+/// [rules-for-drivers]: crate::Io#rules-for-drivers
 ///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("embassy.md")]
@@ -98,6 +107,7 @@ pub mod embassy {}
 /// [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
 /// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
 /// [an-ack-removes-another-subscriptions-messages]: crate::guide::pitfalls#an-ack-removes-another-subscriptions-messages
+/// [client-states]: crate::client#states
 /// [errors-page]: crate::guide::errors
 /// [library-source]: #two-tasks-on-a-real-broker
 /// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect

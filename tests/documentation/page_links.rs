@@ -51,6 +51,7 @@ fn a_link_that_differs_or_works_in_only_one_place_is_reported() {
         ("[text][a]", "", Some("a")),
         ("[text](client.md)", "", Some("client.md")),
         ("[text](crate::guide::client)", "", Some("crate::guide::client")),
+        ("[text](crate::client#states)", "", Some("crate::client#states")),
     ] {
         let path = root().join("src/guide/loops.md");
         let page = Page { package: root(), path, text: text.into(), comment: comment.into() };
@@ -94,9 +95,11 @@ impl Page {
                 faulty.remove(index);
             }
         }
-        // A file viewer cannot follow a path to a module.
-        for link in link_targets(&self.text) {
-            if page_of(&self.package, split_anchor(link).0).is_some() {
+        // A file viewer cannot follow a path to a page, or to a section of a doc comment.
+        for link in link_targets(&self.text).filter(|link| !link.starts_with("https://")) {
+            let (path, anchor) = split_anchor(link);
+            let is_section = path.starts_with("crate") && !anchor.is_empty();
+            if is_section || page_of(&self.package, path).is_some() {
                 faulty.push(link);
             }
         }

@@ -43,13 +43,14 @@ pub mod testing;
 /// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
 /// [a-shared-topic-subscription-is-refused]: crate::guide::pitfalls#a-shared-topic-subscription-is-refused
 /// [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
-/// [a-worker]: crate#a-worker
 /// [a-worker-skips-jobs-and-no-other-worker-gets-them]: crate::guide::pitfalls#a-worker-skips-jobs-and-no-other-worker-gets-them
+/// [a-worker]: crate#a-worker
 /// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
 /// [an-idle-connection-is-closed]: crate::guide::pitfalls#an-idle-connection-is-closed
 /// [every-reconnect-fails-because-the-login-is-missing]: crate::guide::pitfalls#every-reconnect-fails-because-the-login-is-missing
 /// [pings-cause-a-heart-beat-timeout]: crate::guide::pitfalls#pings-cause-a-heart-beat-timeout
 /// [pitfalls-page]: crate::guide::pitfalls
+/// [returned-messages]: crate::Subscription#returned-messages
 /// [servers-page]: crate::guide::servers
 /// [spring-disconnects-a-slow-subscriber]: crate::guide::pitfalls#spring-disconnects-a-slow-subscriber
 /// [stopping-after-a-job]: crate::guide::servers#stopping-after-a-job
