@@ -126,6 +126,14 @@ pub mod library {}
 pub mod errors {}
 
 // stomp-tokio shows this page too, so it must exist when this crate is a dependency. For the same
-// reason it has no links to items.
+// reason it has no links to items, and links to other pages by their published address.
+/// [a-worker]: https://docs.rs/stomp-tokio/latest/stomp_tokio/#a-worker
+/// [binary-bodies]: https://docs.rs/stomp-tokio/latest/stomp_tokio/guide/servers/#binary-bodies
+/// [blocking-tls]: https://docs.rs/stomp-proto/latest/stomp_proto/guide/loops/#blocking-tls
+/// [broker-endings]: #the-standby-gets-jobs-out-of-order
+/// [disconnecting]: https://docs.rs/stomp-proto/latest/stomp_proto/guide/client/#disconnecting
+/// [guarantees]: #a-websocket-closes-without-an-error
+/// [stopping-after-a-job]: https://docs.rs/stomp-tokio/latest/stomp_tokio/guide/servers/#stopping-after-a-job
+///
 #[doc = include_str!("pitfalls.md")]
 pub mod pitfalls {}

@@ -6,6 +6,8 @@ use crate::{files, has_heading, link_targets, read, root};
 
 /// The guide of stomp-proto, as other crates link to it.
 const PUBLISHED_GUIDE: &str = "https://docs.rs/stomp-proto/latest/stomp_proto/guide/";
+/// The docs of stomp-tokio, as stomp-proto links to them.
+const PUBLISHED_TOKIO: &str = "https://docs.rs/stomp-tokio/latest/stomp_tokio/";
 
 #[test]
 fn every_link_to_a_guide_heading_resolves() {
@@ -41,6 +43,9 @@ fn a_missing_heading_or_page_is_reported() {
         (&tokio, "crate#stopping", Some(false)),
         (&tokio, &format!("{PUBLISHED_GUIDE}library/#one-waker"), Some(true)),
         (&tokio, &format!("{PUBLISHED_GUIDE}library/#two-wakers"), Some(false)),
+        (&core, &format!("{PUBLISHED_TOKIO}#a-worker"), Some(true)),
+        (&core, &format!("{PUBLISHED_TOKIO}guide/servers/#spring"), Some(true)),
+        (&core, &format!("{PUBLISHED_TOKIO}guide/#spring"), Some(false)),
         (&core, "guide::client#time", Some(true)),
         (&core, "crate::guide::errors#time", Some(false)),
         (&core, "crate::guide::servers#spring", Some(false)),
@@ -48,14 +53,6 @@ fn a_missing_heading_or_page_is_reported() {
         (&core, "crate::Io#rules-for-drivers", None),
     ] {
         assert_eq!(check(package, link), expected, "{link}");
-    }
-}
-
-/// Both crates and a forge show this page, and no path to an item or a file is valid in all three.
-#[test]
-fn the_pitfalls_page_links_only_to_itself_and_the_web() {
-    for link in link_targets(&read("src/guide/pitfalls.md")) {
-        assert!(link.starts_with('#') || link.starts_with("https://"), "{link}");
     }
 }
 
@@ -94,6 +91,14 @@ pub(crate) fn page_of(package: &Path, path: &str) -> Option<PathBuf> {
     let page = |package: &Path, name: &str| package.join(format!("src/guide/{name}.md"));
     if let Some(rest) = path.strip_prefix(PUBLISHED_GUIDE) {
         return Some(page(&root(), rest.split('/').next()?));
+    }
+    if let Some(rest) = path.strip_prefix(PUBLISHED_TOKIO) {
+        let tokio = root().join("tokio");
+        return Some(match rest.split_terminator('/').next_back() {
+            None => tokio.join("README.md"),
+            Some("pitfalls") => page(&root(), "pitfalls"),
+            Some(name) => page(&tokio, name),
+        });
     }
     let segments: Vec<_> = path.split("::").collect();
     match segments[..] {

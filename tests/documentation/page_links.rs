@@ -59,6 +59,17 @@ fn a_link_that_differs_or_works_in_only_one_place_is_reported() {
     }
 }
 
+/// Both crates show this page, and no path to an item is valid in both.
+#[test]
+fn in_rustdoc_the_pitfalls_link_only_to_their_page_and_the_web() {
+    let page = pages().into_iter().find(|page| page.path.ends_with("pitfalls.md")).unwrap();
+    let replaced: Vec<_> = page.replaced().collect();
+    let kept = link_targets(&page.text).filter(|link| !replaced.contains(link));
+    for link in kept.chain(link_targets(&page.comment)) {
+        assert!(link.starts_with('#') || link.starts_with("https://"), "{link}");
+    }
+}
+
 /// Only rustdoc assumes that a block without a language is Rust.
 #[test]
 fn every_code_block_names_its_language() {

@@ -1,6 +1,10 @@
-// The first definition of a link counts, so these replace the README's links to the pitfalls.
+// The first definition of a link counts, so these replace the README's links to the guide. The
+// module `testing` needs a feature, so its link is the published address.
 //! [servers' pitfalls]: crate::guide::pitfalls
+//! [guide-page]: crate::guide
 //! [pitfalls-page]: crate::guide::pitfalls
+//! [servers-page]: crate::guide::servers
+//! [testing-page]: https://docs.rs/stomp-tokio/latest/stomp_tokio/testing/
 //!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
