@@ -103,6 +103,9 @@ impl<'a> Send<'a> {
     /// that name. To replace the body, call [`body`](Self::body) afterwards. A second `forward`
     /// replaces what the first one copied.
     ///
+    /// A body of up to 64 KiB is copied, so that a queued message does not keep the original's whole
+    /// read buffer alive. A larger body is shared.
+    ///
     /// # Headers that are not copied
     ///
     /// | headers | reason |
@@ -118,8 +121,11 @@ impl<'a> Send<'a> {
     /// | `_AMQ_DUPL_ID`, if the copy returns to its address on the same broker | Artemis would discard the copy as a duplicate. |
     ///
     /// A copy returns to its address if you send it to the original's `destination` or
-    /// `_AMQ_ORIG_ADDRESS`, ignoring the prefixes `/queue/` and `/topic/`. The broker counts as the
-    /// same if this client received the message, or if neither client has a
+    /// `_AMQ_ORIG_ADDRESS`. Addresses are compared without the prefixes `/queue/` and `/topic/`, and
+    /// without the `::QUEUE` of a qualified name. `destination-type` is always copied if you send to
+    /// `ADDRESS::QUEUE` on the same broker, and `ADDRESS` is that of the original's `destination`.
+    ///
+    /// The broker counts as the same if this client received the message, or if neither client has a
     /// [connector](crate::Config::connector) and their lists of addresses are equal apart from
     /// credentials and query.
     ///
@@ -133,14 +139,16 @@ impl<'a> Send<'a> {
     /// of an AMQP producer's message, or one for a queue that has arguments.
     ///
     /// **Artemis [can still confirm and discard a copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes).**
-    /// Set `destination-type` on it unless the broker is configured with those two prefixes. Remove
-    /// `_AMQ_DUPL_ID` if the message returns by way of another queue or a differently configured client.
+    /// That depends on settings that no client can see. So on Artemis, always set `destination-type` on
+    /// the copy, and set or remove `_AMQ_DUPL_ID` yourself.
     ///
     /// `content-length` is written if the original had it, even for an empty body. Otherwise it is
     /// written only if the body is not UTF-8 or contains a NUL. [`content_length`](Self::content_length)
-    /// overrides that. So text stays text only on ActiveMQ Classic: Artemis delivers text with that
-    /// header, and the copy becomes bytes. On ActiveMQ Classic, the copy leaves its message group and
-    /// keeps `original-destination`.
+    /// overrides that. On ActiveMQ Classic, the copy of a JMS `TextMessage` is therefore text too.
+    /// Artemis delivers text with that header, so there the copy becomes a `BytesMessage` unless you
+    /// pass [`ContentLength::Omit`].
+    ///
+    /// On ActiveMQ Classic, the copy leaves its message group and keeps `original-destination`.
     #[doc(alias = "relay")]
     pub fn forward(mut self, message: &Message) -> Self {
         self.draft.forward(message, self.shared);
