@@ -56,11 +56,6 @@ impl Config {
     /// parameters of the same name in the URL, whose other parameters are sent unchanged. Every WebSocket
     /// address gets them, including those of [`or`](Self::or).
     ///
-    /// The client does not log the values. Where an HTTP refusal's text or a Close message's reason repeats
-    /// one, errors show `<redacted>` in place of that word, or of the whole text if that is not enough. A value
-    /// of up to three bytes, such as `en`, is hidden only where no letter or digit touches it. A STOMP ERROR
-    /// frame is reported as the server sent it.
-    ///
     /// ```
     /// use stomp_tokio::Config;
     /// # async fn fetch_token() -> Result<String, String> { Ok(String::new()) }
@@ -69,6 +64,30 @@ impl Config {
     /// });
     /// # Ok::<(), stomp_tokio::AddressError>(())
     /// ```
+    ///
+    /// # Tokens in errors
+    ///
+    /// The client does not log the values. A server can repeat a token of the WebSocket request in an
+    /// HTTP refusal, a redirect or a Close message. Errors then show `<redacted>` in its place. These
+    /// count as tokens:
+    ///
+    /// | source | recognized by |
+    /// |---|---|
+    /// | a value from this function | any 8 bytes of it, or all of a shorter one, also percent-encoded; a value of up to 3 bytes, such as `en`, only where no letter or digit touches it |
+    /// | a value in the URL's query or in a header, if it has at least 8 bytes and a digit or capital letter after the first | its start |
+    /// | in the body of an HTTP refusal, also any word of at least 8 bytes from the query or a header's value | its first 8 bytes |
+    ///
+    /// In a text that repeats a token, the client replaces that word. There, and in an HTTP body without
+    /// a `Content-Type`, it also replaces each word that has a backslash or an HTML entity, shares 4 bytes
+    /// in a row with another value, or has all of a shorter one. Those values are:
+    ///
+    /// * the ones in the query and the headers, and a segment of the path that looks like a token;
+    /// * the password of `Basic` authentication, and its user if that looks like a token or has no password;
+    /// * for a Close message, the login, the passcode and the headers that you add to CONNECT.
+    ///
+    /// If the rest still repeats a token, the client hides the whole text. It does not recognize what else
+    /// a server derives from a token, such as the claims of a JWT. A STOMP ERROR frame is reported as the
+    /// server sent it.
     pub fn websocket_query_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
