@@ -54,12 +54,12 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, activemq: int, broker:
 
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
-    """Runs the contract suite, and returns its table."""
+    """Runs the contract suite, and returns its table, lists and notes."""
     out = _run_suite(urls, "--skip", "cluster::", "--skip", "crashes::", "--skip", "quiet::", "--skip", "keeps_session")
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
         out += _run_suite(urls, "keeps_session")
-    table = re.search(r"^\| guarantee .*?\n\n.*?(?=\n\n)", out, re.DOTALL | re.MULTILINE)
+    table = re.search(r"^\| guarantee .*?\n\nNotes:\n\n.*?(?=\n\n)", out, re.DOTALL | re.MULTILINE)
     if not table:
         raise ProcessError("the contract suite printed no table")
     for variable, url in urls.items():

@@ -59,9 +59,8 @@ const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection w
     `/amq/queue/…` or declares a durable quorum queue, it is retried until `receipt_timeout` passes \
     or the back-off gives up, even at the consumer limit.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
-const DELIVERY_COUNT: &str = "A quorum queue's message is not returned if an earlier session left it \
-    unacknowledged. Before RabbitMQ 4.3, it is returned only on its first delivery. There the return \
-    counts against the delivery limit, and can lose the message if that is 1.";
+const DELIVERY_COUNT: &str = "A quorum queue's redelivered message is not always returned. That \
+    [depends on RabbitMQ's version](#rabbitmq-43).";
 const FAILED_NACK: &str = "A NACK in a transaction makes the commit fail.";
 const EARLY_ERROR: &str = "An ERROR of the Spring application names no frame, and can overtake the \
     receipts of its broker. Subscribe one at a time.";
@@ -193,9 +192,9 @@ guarantees! {
         Spring => Skip(NO_QUEUES), ActiveMq => No(STALE_COMMIT);
     transactions::refused_send_fails_commit: "`commit` fails if one of its sends is refused",
         Spring => Skip(NO_QUEUES);
-    transactions::failed_commit_applies_nothing: "Such a failed `commit` applies nothing",
+    transactions::failed_commit_applies_nothing: "A `commit` with a refused send applies nothing",
         RabbitMq | ActiveMq | Relay | Artemis => Racy(NOT_ATOMIC), Spring => Skip(NO_QUEUES);
-    adaptations::refused_result_keeps_job: "With `hold_acks`, such a failed `commit` keeps the job",
+    adaptations::refused_result_keeps_job: "With `hold_acks`, a `commit` with a refused send keeps the job",
         RabbitMq | ActiveMq | Relay => Racy(NOT_ATOMIC), Spring => Skip(NO_QUEUES);
     transactions::lost_session_aborts: "A lost session aborts its transactions",
         Spring => Skip(NO_QUEUES);
