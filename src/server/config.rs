@@ -119,7 +119,8 @@ impl ServerConfig {
     /// Sets how long a client may block all writes while both buffers are full. Default: 60 s;
     /// capped at 49 days.
     ///
-    /// Above [`Limits::max_outbox_len`] the server stops processing frames. Once the input also
+    /// Above [`Limits::max_outbox_len`] the server stops processing frames, except the last ones of
+    /// a client whose heart-beats have timed out. Once the input also
     /// exceeds [`Limits::max_inbox_len`], it stops reading and can no longer see heart-beats. This
     /// timeout then applies, and restarts with every byte written.
     ///

@@ -259,8 +259,10 @@ impl<I: Instant, T> Server<I, T> {
             self.deliveries.skip_chosen_ids(is_auto);
         }
 
-        // A slice would keep the omitted headers alive, which the outbox does not count.
-        let shares_tail = tail.range.len() >= SHARE_FROM && tail.dropped == 0;
+        // A slice keeps the omitted headers alive, which the outbox does not count.
+        let counted_len = tail.range.len().saturating_add(delivery.body.len());
+        let shares_tail = tail.range.len() >= SHARE_FROM
+            && (tail.dropped == 0 || counted_len >= delivery.buffer.len() / 4);
         let long_tail = shares_tail.then(|| delivery.buffer.slice(tail.range.clone()));
         let generated = self.deliveries.next_id(is_auto);
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {

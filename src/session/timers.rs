@@ -95,6 +95,7 @@ pub(crate) enum Timer {
     /// | CONNECT or CONNECTED             | `new`                     | `connect_timeout`        |
     /// | the answer to DISCONNECT         | `disconnecting`           | `max_disconnect_timeout` |
     /// | the application's last responses | `wait_for_last_responses` | `close_timeout`          |
+    /// | the same, after a silent client  | `ignore_input`            | `close_timeout`          |
     Total,
     /// A client waits for progress towards the answer to DISCONNECT.
     Progress,

@@ -216,6 +216,15 @@ fn outbox_does_not_keep_omitted_or_replaced_headers() {
     }
 }
 
+#[test]
+fn long_head_stays_shared_if_little_is_omitted() {
+    let delivery = Delivery::builder("/q").header("long", "x".repeat(30_000));
+    let delivery = delivery.header("omitted", "a\nb").build();
+    let (mut subscriber, id) = subscriber("1.0");
+    subscriber.deliver(id, &delivery, ()).unwrap();
+    assert!(held_by(subscriber) < 10_000);
+}
+
 fn server(version: &str) -> Server<Duration, ()> {
     let mut server = Server::new(ServerConfig::new(), NOW);
     server.receive(format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0").as_bytes());

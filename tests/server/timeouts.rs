@@ -149,10 +149,23 @@ fn buffered_frames_are_delivered_before_a_heart_beat_timeout_despite_a_full_outb
     broker.advance_to(1);
     assert_eq!((broker.events_at(2500), broker.wants_read()), (vec![], true));
     broker.advance_to(2501);
+    assert!(broker.wants_read(), "the client can recover while events are paused");
+    let now = ms(2501);
+    assert!(matches!(broker.server.poll_event(now), Some(Event::Send { .. })));
     // Otherwise the client could add RECEIPTs to the outbox without limit.
     assert!(!broker.wants_read());
-    assert_eq!(broker.events(), ["SEND /q \"1\"", "SEND /q \"2\"", "CLOSED PeerSilent [1]"]);
+    assert_eq!(broker.events(), ["SEND /q \"2\"", "CLOSED PeerSilent [1]"]);
     assert!(broker.wants_read(), "the server waits for the client to close");
+}
+
+#[test]
+fn unanswered_disconnect_of_a_silent_client_with_a_full_outbox_times_out() {
+    let mut broker = not_reading(|config| config);
+    broker.feed("DISCONNECT\n\n\0");
+    broker.advance_to(1);
+    assert_eq!(broker.events_at(2501), ["DISCONNECT"]);
+    assert_eq!(broker.events_at(7500), NOTHING);
+    assert_eq!(broker.events_at(7501), ["CLOSED TimedOut [1]"]);
 }
 
 #[test]

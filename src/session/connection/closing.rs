@@ -45,6 +45,10 @@ impl<I: Instant> Connection<I> {
 
     /// Stops waiting for input, because the client has sent DISCONNECT.
     pub(crate) fn ignore_input(&mut self) {
+        if self.is_silent_with_full_outbox() {
+            // An application that waits for capacity would never answer, and no other timer is left.
+            self.timers.start(Timer::Total, self.limits().close_timeout);
+        }
         self.timers.ignore_silence();
         self.close_time_left = None;
     }
