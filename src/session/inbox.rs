@@ -20,6 +20,8 @@ pub(crate) struct Inbox {
     max_len: usize,
     /// Whether the buffer has grown for more than [`BURST`] bytes.
     has_grown: bool,
+    /// Whether a server has begun to take a silent client's frames despite a full outbox.
+    pub(super) has_last_frames: bool,
     retention: Retention,
 }
 
@@ -32,6 +34,7 @@ impl Inbox {
             examined: 0,
             max_len: 0,
             has_grown: false,
+            has_last_frames: false,
             retention: Retention::new(),
         }
     }
