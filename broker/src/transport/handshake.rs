@@ -37,7 +37,6 @@ pub(crate) async fn accept(
 ) -> io::Result<Option<Version>> {
     let local = stream.socket().local_addr()?.ip();
     let mut result = Ok(None);
-    #[expect(clippy::result_large_err, reason = "tungstenite dictates the error type")]
     let check = |request: &Request, mut response: Response| {
         let headers = request.headers();
         if !headers.contains_key(HOST) {

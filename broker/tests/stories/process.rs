@@ -195,13 +195,13 @@ async fn log_reports_messages_that_are_dropped_or_not_stored() {
 
 #[tokio::test]
 async fn log_names_a_refused_destination_on_one_short_line() {
-    let long = format!("/long/{}", "\u{1b}".repeat(30_000));
+    let oversized = format!("/long/{}", "\u{1b}".repeat(30_000));
     for command in ["SEND", "SUBSCRIBE"] {
         for (destination, logged) in [
             ("/queue/accepted", None),
             ("/queue/house/monitor", Some("/house/monitor")),
             ("/user/a\\nb\u{202e}", Some(r"/user/a\nb\u{202e}")),
-            (&*long, Some(r"/long/\u{1b}")),
+            (&*oversized, Some(r"/long/\u{1b}")),
         ] {
             let program = spawn_broker(&["--tcp", "127.0.0.1:0"]);
             let mut wire = Wire::open(program.address("tcp")).await;

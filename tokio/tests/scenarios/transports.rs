@@ -42,7 +42,6 @@ pub(crate) async fn accept_websocket<S: AsyncRead + AsyncWrite + Unpin>(
     subprotocol: Option<&str>,
 ) -> Option<(WebSocketStream<S>, Request, String)> {
     let mut seen = None;
-    #[expect(clippy::result_large_err, reason = "tungstenite chooses the type")]
     let answer = |request: &Request, mut response: Response| {
         seen = Some(request.clone());
         if let Some(name) = subprotocol {

@@ -214,7 +214,6 @@ fn assert_prints(end: &End, had_session: bool, reasons: &[&str], case: &str) {
 
 /// Starts the program, and accepts its WebSocket handshake with this subprotocol.
 fn upgrade(subprotocol: Option<&'static str>) -> (Program, WebSocket<TcpStream>) {
-    #[expect(clippy::result_large_err, reason = "tungstenite's signature")]
     let answer = |request: &Request, mut response: Response| -> Result<_, ErrorResponse> {
         assert_eq!(request.headers()["Sec-WebSocket-Protocol"], "v12.stomp, v11.stomp, v10.stomp");
         if let Some(name) = subprotocol {
