@@ -143,6 +143,8 @@ fn run(kind: &str, count: usize, client: Client) {
     assert!(baseline <= before, "{kind}: {baseline:?} after one connection");
 
     let open_sockets: Vec<_> = (0..count).filter_map(|_| client(connect())).collect();
+    // The server accepts in order. Until it has accepted those clients, it has nothing to release.
+    drop(disconnected(connect()));
     let after = wait_for_release(&program, baseline);
     assert!(after <= baseline, "{kind}: {after:?} descriptors and threads, before {baseline:?}");
     for mut socket in open_sockets {
