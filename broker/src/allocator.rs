@@ -24,6 +24,65 @@ pub(crate) fn configure() -> std::io::Result<()> {
     thread::Builder::new().name("malloc-trim".into()).spawn(trim).map(drop)
 }
 
+/// lapin allocates two zeroed buffers of 64 KiB for each session, and an idle one touches little of
+/// them. glibc writes the zeros, which would nearly double the memory of an idle session.
+#[cfg(all(feature = "amqp", not(feature = "jemalloc")))]
+#[expect(unsafe_code, reason = "an allocator has no safe interface")]
+mod zeroed_pages {
+    use std::alloc::{GlobalAlloc, Layout, System};
+
+    /// A zeroed block of at least this many bytes returns its pages until they are used.
+    const MIN_LEN: usize = 64 << 10;
+
+    struct Allocator;
+
+    #[global_allocator]
+    static ALLOCATOR: Allocator = Allocator;
+
+    // SAFETY: Every call is forwarded to the system allocator, and a zeroed block stays zeroed.
+    unsafe impl GlobalAlloc for Allocator {
+        unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+            // SAFETY: The caller keeps the same contract.
+            unsafe { System.alloc(layout) }
+        }
+
+        unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+            // SAFETY: The caller keeps the same contract.
+            let block = unsafe { System.alloc_zeroed(layout) };
+            if layout.size() >= MIN_LEN && !block.is_null() {
+                // SAFETY: The block was just allocated with this size, and is zeroed.
+                unsafe { release_pages(block, layout.size()) };
+            }
+            block
+        }
+
+        unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+            // SAFETY: The caller keeps the same contract, and the block came from `System`.
+            unsafe { System.realloc(block, layout, size) }
+        }
+
+        unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+            // SAFETY: The caller keeps the same contract, and the block came from `System`.
+            unsafe { System.dealloc(block, layout) }
+        }
+    }
+
+    /// Returns the whole pages within a block to the operating system.
+    ///
+    /// # Safety
+    ///
+    /// The caller must own `len` bytes at `block`, and all must be zero.
+    unsafe fn release_pages(block: *mut u8, len: usize) {
+        // SAFETY: The call takes no pointers.
+        let page_len = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+        let Ok(page_len @ 1..) = usize::try_from(page_len) else { return };
+        let skipped = block.addr().next_multiple_of(page_len) - block.addr();
+        let released = len.saturating_sub(skipped) / page_len * page_len;
+        // SAFETY: These pages are within the block. They read as zeros whether or not this succeeds.
+        unsafe { libc::madvise(block.wrapping_add(skipped).cast(), released, libc::MADV_DONTNEED) };
+    }
+}
+
 #[cfg(feature = "jemalloc")]
 pub(crate) use jemalloc::*;
 
