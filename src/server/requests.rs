@@ -35,7 +35,8 @@ pub(super) enum Accepted<T> {
 }
 
 impl<T> Accepted<T> {
-    #[inline]
+    // Inlined into `poll_event`, this costs the benchmark `server/relay` 60 instructions more.
+    #[inline(never)]
     pub(super) fn into_event(self, frame: Frame, mut responder: Responder) -> Event<T> {
         match self {
             Self::Send => Event::Send { frame: SendFrame { frame }, responder },
