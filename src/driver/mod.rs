@@ -29,7 +29,8 @@
 //! as [`Full`](crate::RequestError::Full), or if the channel reports lost items. If it is refused as
 //! [`Ended`](crate::RequestError::Ended), drop the item and keep taking events: the peer is leaving, and
 //! ending the session would discard its last requests. The
-//! [chat server](crate::guide::websocket#a-chat-server-on-axum) does this.
+//! [chat server](crate::guide::websocket#a-chat-server-on-axum) does this in
+//! `examples/programs/src/bin/chat.rs`.
 //!
 //! **A future that you pass as work must be cancel safe**, because it is dropped at each event. Run
 //! any other in a task of its own, and pass a channel's `recv`, as the [store](crate::guide::store)
@@ -48,7 +49,7 @@
 //! reports [`PeerSilent`](crate::CloseReason::PeerSilent). Do not drop the driver then, or the last
 //! requests are lost. Work stops until you have resumed and reached DISCONNECT. If resuming depends on
 //! work, restart the timeout with [`handle_partial_input`](Session::handle_partial_input), as the
-//! [gateway](crate::guide::gateway) does.
+//! [gateway](crate::guide::gateway) does in `examples/programs/src/bin/gateway.rs`.
 
 mod link;
 mod schedule;

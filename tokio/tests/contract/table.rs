@@ -64,7 +64,7 @@ fn group_title(skipped: &Skipped, notes: &mut Vec<&str>) -> String {
     }
     let mut servers = Vec::new();
     for (title, note) in skipped {
-        servers.push(format!("{title} ({})", note_number(note, notes)));
+        servers.push(format!("{title} (note {})", note_number(note, notes)));
     }
     format!("Not tested on {}", servers.join(", "))
 }

@@ -28,7 +28,8 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// A backend that keeps its queues in RabbitMQ, over AMQP 0-9-1.
 ///
 /// Each session has its own AMQP connection with a thread, and at most 256 requests or 1 MiB in
-/// flight.
+/// flight. With glibc, the allocator in the binary's `allocator.rs` nearly halves the memory of an idle
+/// session.
 ///
 /// The `destination` of a SEND travels in the AMQP header `x-stomp-destination`. STOMP clients
 /// cannot set that header, and it is ignored unless it matches the route that the message took.
