@@ -102,12 +102,9 @@ impl Endpoint {
                 on_thread_start();
                 // TLS is started below, after the guard has taken the socket.
                 uri.scheme = AMQPScheme::AMQP;
-                // Connecting runs on lapin's thread and cannot be cancelled from outside, so it
-                // needs its own timeout.
-                // Its futures are boxed, because they contain the large state of TLS, and each
+                // These futures are boxed, because they contain the large state of TLS, and each
                 // session's thread keeps the stack that it has touched.
-                let connecting = Box::pin(uri.connect_async(&runtime));
-                let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)??;
+                let stream = Box::pin(uri.connect_async(&runtime)).await?;
                 if let AsyncTcpStream::Plain(stream) = &stream {
                     GuardedSocket::open(&socket, duplicate(stream.get_ref())?)?;
                 }
@@ -117,7 +114,9 @@ impl Endpoint {
             },
             properties,
         );
-        let connection = timeout(CONNECT_TIMEOUT, connection).await.map_err(timed_out)??;
+        let connection = timeout(CONNECT_TIMEOUT, connection)
+            .await
+            .map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
         Ok(AmqpConnection { connection, virtual_host: virtual_host.into(), _guard: guard })
     }
 }
@@ -141,10 +140,6 @@ fn explain_handshake(error: &io::Error) -> io::Error {
         Some(_) => return io::Error::other(format!("TLS handshake failed: {error}")),
     };
     io::Error::other(format!("TLS handshake failed: {error}; {hint}"))
-}
-
-fn timed_out(_: impl Sized) -> io::Error {
-    ErrorKind::TimedOut.into()
 }
 
 /// Shuts the socket down on drop.
@@ -208,7 +203,7 @@ fn duplicate(stream: &tokio::net::TcpStream) -> io::Result<TcpStream> {
 mod tests {
     use std::fs;
 
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpSocket};
     use tokio::task::JoinSet;
     use tokio::time::{advance, pause, resume, sleep};
 
@@ -222,6 +217,19 @@ mod tests {
         let names =
             tasks.filter_map(|task| fs::read_to_string(task.unwrap().path().join("comm")).ok());
         names.filter(|name| name.starts_with("lapin")).count()
+    }
+
+    /// Returns a listener that completes no TCP handshake, and the connections that fill its backlog.
+    async fn full_listener() -> (TcpListener, Vec<tokio::net::TcpStream>) {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let listener = socket.listen(1).unwrap();
+        let connect = || tokio::net::TcpStream::connect(listener.local_addr().unwrap());
+        let mut backlog = Vec::new();
+        while let Ok(stream) = timeout(Duration::from_millis(200), connect()).await {
+            backlog.push(stream.unwrap());
+        }
+        (listener, backlog)
     }
 
     #[tokio::test]
@@ -244,11 +252,21 @@ mod tests {
             let endpoint = endpoints.next().unwrap();
             abandoned.spawn(async move { endpoint.connect("/", None).await.map(drop) });
         }
+        // These two do not even get a TCP connection.
+        let (full, _backlog) = full_listener().await;
+        for clients in [&mut logins, &mut abandoned] {
+            let endpoint =
+                Endpoint::new(&format!("amqp://{}", full.local_addr().unwrap())).unwrap();
+            clients.spawn(async move { endpoint.connect("/", None).await.map(drop) });
+        }
         let mut sockets = Vec::new();
         while sockets.len() < 25 {
             sockets.push(silent.accept().await.unwrap());
         }
-        assert!(threads() >= 25);
+        while threads() < 27 {
+            assert!(logins.try_join_next().is_none(), "a login ended early");
+            sleep(Duration::from_millis(10)).await;
+        }
         abandoned.shutdown().await;
         pause();
         advance(CONNECT_TIMEOUT).await;
