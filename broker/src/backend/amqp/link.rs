@@ -20,6 +20,7 @@ use tracing::warn;
 use super::backlog::Backlogs;
 use super::consumers::Started;
 use super::failure::AmqpFailure;
+use super::frame_max::{check_arguments, check_properties};
 use super::login::AmqpConnection;
 use super::message::Token;
 use super::quorum::{QueueName, QuorumQueues};
@@ -189,6 +190,7 @@ impl<'a> AmqpLink<'a> {
     async fn step(&mut self, step: AmqpStep, performed: &mut Performed) -> Result<(), Error> {
         match step {
             AmqpStep::Declare { queue, options, arguments } => {
+                check_arguments(&self.connected.connection, &[&queue], &arguments)?;
                 self.channel.queue_declare(queue.clone(), options, arguments.clone()).await?;
                 if options.exclusive && options.auto_delete {
                     self.own_queues.insert(queue.clone());
@@ -251,6 +253,7 @@ impl<'a> AmqpLink<'a> {
                 Some(queue) => properties.with_reply_to(queue.clone()),
                 None => *properties,
             };
+        check_properties(&self.connected.connection, &properties)?;
         channel
             .basic_publish(exchange, key, BasicPublishOptions::default(), &body, properties)
             .await
@@ -265,6 +268,7 @@ impl<'a> AmqpLink<'a> {
         let prefetch_count = self.quorum_queues.prefetch_count(&name, mode, self.prefetch_count);
         self.channel.basic_qos(prefetch_count, BasicQosOptions::default()).await?;
         let id = number.to_string().into();
+        check_arguments(&self.connected.connection, &[&queue, &id], &arguments)?;
         let options = BasicConsumeOptions::default();
         let consumer = self.channel.basic_consume(queue, id, options, arguments).await?;
         self.backlogs.note_consume(&name);

@@ -12,6 +12,7 @@ mod backlog;
 mod config;
 mod consumers;
 mod failure;
+mod frame_max;
 mod health;
 mod link;
 mod login;
