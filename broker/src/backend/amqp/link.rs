@@ -12,7 +12,7 @@ use lapin::options::{
     QueueBindOptions, QueueDeleteOptions,
 };
 use lapin::types::{FieldTable, ShortString};
-use lapin::{Channel, Consumer, Error, PublisherConfirm};
+use lapin::{Channel, Consumer, Error, ErrorKind, PublisherConfirm};
 use stomp_proto::destination::ConsumerTag;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
@@ -96,6 +96,18 @@ pub(super) enum Fault {
     /// An error in a SUBSCRIBE.
     Subscribe(Error),
     NotConfirmed(AmqpFailure),
+}
+
+impl Fault {
+    /// Whether the request exceeded `frame_max`, which leaves the channel open.
+    pub(super) fn is_oversized(&self) -> bool {
+        match self {
+            Self::Error(error) | Self::Midway(error) | Self::Subscribe(error) => {
+                matches!(error.kind(), ErrorKind::SerialisationError(_))
+            }
+            Self::NotConfirmed(_) => false,
+        }
+    }
 }
 
 impl From<Error> for Fault {
@@ -348,6 +360,11 @@ impl<'a> AmqpLink<'a> {
             }
             self.send_outcome(Outcome::Unsent, leftovers.take_unsent()).await?;
         }
+        self.close().await
+    }
+
+    /// Closes the channel, which requeues its unsettled deliveries.
+    pub(super) async fn close(&self) -> Result<(), Error> {
         // RabbitMQ answers this after its channel has processed all acknowledgements, so closing the
         // connection loses none.
         self.channel.close(200, "session is over".into()).await

@@ -134,14 +134,21 @@ async fn serve(
 ) -> Result<(), Error> {
     let mut link = AmqpLink::open(connected, &amqp.quorum_queues).await?;
     report(Report::Done(Vec::new()));
-    let failure = match run_commands(&mut link, commands, &mut errors, report).await {
+    let fault = match run_commands(&mut link, commands, &mut errors, report).await {
         Ok(leftovers) => return link.leave(leftovers).await,
-        Err(Fault::Error(error)) => reason(error, errors).await,
-        Err(Fault::Midway(error)) => reason(error, errors).await.with_unknown_outcome(),
-        Err(Fault::Subscribe(error)) => reason(error, errors).await.of_oldest(),
-        Err(Fault::NotConfirmed(failure)) => failure,
+        Err(fault) => fault,
     };
-    report(Report::Failed(failure));
+    let is_oversized = fault.is_oversized();
+    report(Report::Failed(match fault {
+        Fault::Error(error) => reason(error, errors).await,
+        Fault::Midway(error) => reason(error, errors).await.with_unknown_outcome(),
+        Fault::Subscribe(error) => reason(error, errors).await.of_oldest(),
+        Fault::NotConfirmed(failure) => failure,
+    }));
+    if is_oversized {
+        // Later settlements are dropped, and `leave` would requeue newer messages ahead of theirs.
+        let _ = link.close().await;
+    }
     while let Some(command) = commands.recv().await {
         if let TaskCommand::Leave(leftovers) = command {
             // Most failures have closed the channel, which has already requeued everything.
