@@ -20,7 +20,7 @@ async fn forward_keeps_the_read_buffer_only_for_a_body_above_64_kib() {
             allocation_counter::measure(|| send = Some(client.send("/b").forward(&original)));
         let allocated = usize::try_from(change.bytes_current).unwrap();
         assert_eq!(allocated >= len, is_copied, "{allocated} bytes for {len}");
-        let (result, copy) = tokio::join!(send.unwrap(), connection.frame());
+        let (result, copy) = tokio::join!(send.unwrap().into_future(), connection.frame());
         result.unwrap();
         assert_eq!(copy.matches('x').count(), len);
     }
