@@ -46,7 +46,7 @@ impl Count {
     fn since(self, before: Self) -> Self {
         Self {
             allocations: self.allocations - before.allocations,
-            bytes: self.bytes - before.bytes,
+            bytes: self.bytes.wrapping_sub(before.bytes),
             held: self.held - before.held,
         }
     }
@@ -67,7 +67,8 @@ impl Counting {
     fn count(bytes: usize, before: usize) {
         let mut count = COUNT.get();
         count.allocations += 1;
-        count.bytes += bytes;
+        // On a 32-bit target, the total of a long test can exceed `usize`.
+        count.bytes = count.bytes.wrapping_add(bytes);
         // During a reallocation, both blocks may exist at once.
         PEAK.set(PEAK.get().max(count.held + signed(bytes)));
         count.held += signed(bytes) - signed(before);
