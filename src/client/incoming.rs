@@ -254,7 +254,7 @@ impl<I: Instant> Client<I> {
         let mut receipt = None;
         let resubscription = match receipt_id {
             Some(id) => {
-                if let Some((refused, request)) = self.receipts.confirm(&id, written) {
+                if let Some((refused, request)) = self.receipts.refuse(&id, written) {
                     self.request_answered(refused, request);
                     receipt = Some(refused);
                 }

@@ -130,8 +130,27 @@ impl Receipts {
         receipt_id: &[u8],
         written: u64,
     ) -> Option<(ReceiptId, Pending)> {
+        self.remove_if(receipt_id, |request| request.frame.end <= written)
+    }
+
+    /// Removes the request that an ERROR identifies, provided it starts within the `written` bytes.
+    /// The broker can refuse a frame as soon as it has read the head.
+    pub(super) fn refuse(
+        &mut self,
+        receipt_id: &[u8],
+        written: u64,
+    ) -> Option<(ReceiptId, Pending)> {
+        self.remove_if(receipt_id, |request| request.frame.start < written)
+    }
+
+    #[inline]
+    fn remove_if(
+        &mut self,
+        receipt_id: &[u8],
+        can_be_answered: impl Fn(&Pending) -> bool,
+    ) -> Option<(ReceiptId, Pending)> {
         let number = parse_generated_id(receipt_id)?;
-        let request = self.pending.remove_if(number, |request| request.frame.end <= written)?;
+        let request = self.pending.remove_if(number, can_be_answered)?;
         self.answered(request.frame.start);
         Some((self.id(number), request))
     }

@@ -1,6 +1,8 @@
 //! What the client reports about its requests matches the bytes that were written, whatever the broker
 //! and the driver do.
 
+use core::ops::Range;
+
 use crate::prelude::*;
 use proptest::prelude::*;
 use stomp_test::choices::{Step, weighted};
@@ -15,7 +17,7 @@ const STEPS: &[(usize, &[&str])] = &[
 struct Request {
     receipt: ReceiptId,
     /// The range of its frame in `History::queued`.
-    bytes: core::ops::Range<usize>,
+    bytes: Range<usize>,
     is_confirmed: bool,
 }
 
@@ -66,19 +68,23 @@ impl History {
 
     fn poll(&mut self, app: &mut ClientEnd) {
         match app.event() {
-            Some(Event::Receipt(receipt)) => self.confirm(receipt),
+            Some(Event::Receipt(receipt)) => self.confirm(receipt, |bytes| bytes.end),
             Some(Event::UnknownReceipt(id)) => {
-                let owner = self.requests.iter().find(|request| request.receipt.to_string() == *id);
-                assert!(owner.is_none_or(
-                    |request| request.is_confirmed || self.written.len() < request.bytes.end
-                ));
+                assert!(self.pending(&id).is_none_or(|named| self.written.len() < named.bytes.end));
             }
             Some(Event::Closed(reason)) => {
                 let has_disconnected =
                     self.written.contains("DISCONNECT") && self.written.ends_with('\0');
                 assert!(has_disconnected || reason != CloseReason::Disconnected);
-                if let CloseReason::Error { receipt: Some(receipt), .. } = reason {
-                    self.confirm(receipt);
+                match &reason {
+                    CloseReason::Error { receipt: Some(receipt), .. } => {
+                        self.confirm(*receipt, |bytes| bytes.start + 1);
+                    }
+                    CloseReason::Error { frame, receipt: None } => {
+                        let named = frame.header("receipt-id").and_then(|id| self.pending(&id));
+                        assert!(named.is_none_or(|named| self.written.len() <= named.bytes.start));
+                    }
+                    _ => {}
                 }
                 self.reason = Some(reason);
             }
@@ -86,14 +92,19 @@ impl History {
         }
     }
 
-    /// A receipt must be reported once, and only after the whole request was written.
-    fn confirm(&mut self, receipt: ReceiptId) {
+    fn pending(&self, receipt_id: &str) -> Option<&Request> {
+        let mut pending = self.requests.iter().filter(|request| !request.is_confirmed);
+        pending.find(|request| request.receipt.to_string() == receipt_id)
+    }
+
+    /// A request must be answered once, and only after the `needed` number of bytes was written.
+    fn confirm(&mut self, receipt: ReceiptId, needed: fn(&Range<usize>) -> usize) {
         let request = self
             .requests
             .iter_mut()
             .find(|request| request.receipt == receipt)
             .expect("a requested receipt");
-        assert!(!request.is_confirmed && request.bytes.end <= self.written.len(), "{receipt}");
+        assert!(!request.is_confirmed && needed(&request.bytes) <= self.written.len(), "{receipt}");
         request.is_confirmed = true;
     }
 
@@ -129,6 +140,25 @@ impl History {
                 );
             }
         }
+    }
+}
+
+#[test]
+fn error_identifies_a_request_once_any_of_it_is_written() {
+    for (written, is_identified) in [(0, false), (1, true), (1000, true), (usize::MAX, true)] {
+        let mut app = ClientEnd::connected(V1_2);
+        let receipts = [(); 2].map(|()| {
+            let receipt = app.client.next_receipt();
+            let request = SendRequest::new("/q").receipt(receipt).body(vec![b'x'; 100_000]);
+            app.client.send(&request).unwrap();
+            receipt
+        });
+        app.take_bytes(written);
+        app.feed(format!("ERROR\nreceipt-id:{}\nmessage:body too large\n\n\0", receipts[0]));
+        let Some(Event::Closed(CloseReason::Error { receipt, .. })) = app.event() else { panic!() };
+        assert_eq!(receipt, is_identified.then_some(receipts[0]), "{written}");
+        let unconfirmed: Vec<_> = app.client.unconfirmed().map(|request| request.receipt).collect();
+        assert_eq!(unconfirmed, receipts[usize::from(is_identified)..], "{written}");
     }
 }
 
