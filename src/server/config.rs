@@ -116,13 +116,13 @@ impl ServerConfig {
         self
     }
 
-    /// Sets how long a client may block all writes while both buffers are full. Default: 60 s;
+    /// Sets how long a client may block all writes while the outbox is full. Default: 60 s;
     /// capped at 49 days.
     ///
     /// Above [`Limits::max_outbox_len`] the server stops processing frames, except the last ones of
-    /// a client whose heart-beats have timed out. Once the input also
-    /// exceeds [`Limits::max_inbox_len`], it stops reading and can no longer see heart-beats. This
-    /// timeout then applies, and restarts with every byte written.
+    /// a client whose heart-beats have timed out. The timeout runs once they have, in case you have
+    /// paused events. It also runs once the input exceeds [`Limits::max_inbox_len`], because the
+    /// server then stops reading and cannot see heart-beats. It restarts with every byte written.
     ///
     /// When it expires, the server discards its output, reports the frames it has already received,
     /// and closes with [`CloseReason::TimedOut`](crate::CloseReason::TimedOut).

@@ -19,6 +19,7 @@ mod limits;
 mod negotiation;
 mod open_subscription;
 mod other_sessions;
+mod paused_events;
 mod prelude;
 mod receipts;
 mod shutdown;
