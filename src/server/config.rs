@@ -12,6 +12,8 @@ use crate::version::{EmptyAcceptVersion, Version, VersionSet};
 
 /// A builder for the settings of a [`Server`](super::Server).
 ///
+/// A server with queues must set [`message_id_prefix`](Self::message_id_prefix).
+///
 /// ```
 /// use stomp_proto::server::{Dialect, ServerConfig};
 /// let config = ServerConfig::new().dialect(Dialect::SPEC);
@@ -82,12 +84,15 @@ impl ServerConfig {
         self
     }
 
-    /// Sets the text that starts every `message-id` this session generates. Default: empty.
+    /// Sets the text that starts every `message-id` and `ack` id that this session generates.
+    /// Default: empty.
     ///
-    /// **Without a prefix, generated ids repeat in every session**, so a consumer that deduplicates
-    /// by `message-id` discards new messages after it reconnects. Give each session a prefix that
-    /// is unique across restarts and ends with a separator. If a redelivered message must keep its
-    /// id, set [`DeliveryBuilder::message_id`](super::DeliveryBuilder::message_id) instead.
+    /// **A server with queues needs a prefix, even if it chooses its own `message-id`.** Without one,
+    /// generated ids repeat in every session. An ACK that a client sends after it reconnects then
+    /// settles another message, and a consumer that deduplicates by id discards new messages.
+    ///
+    /// Give each session a prefix that is unique across restarts, has a fixed length and ends with
+    /// a separator. Such a late ACK then falls under [`Dialect::ack_of_settled`].
     ///
     /// `:`, `\`, `%` and all bytes other than visible ASCII are percent-encoded, so that the id is
     /// the same in every STOMP version.
@@ -95,7 +100,7 @@ impl ServerConfig {
     /// ```
     /// use stomp_proto::ServerConfig;
     /// # let (started_at_ms, session_number) = (1_700_000_000_000_u64, 7);
-    /// let prefix = format!("{started_at_ms}-{session_number}-");
+    /// let prefix = format!("{started_at_ms}-{session_number:08x}-");
     /// let config = ServerConfig::new().message_id_prefix(prefix);
     /// ```
     pub fn message_id_prefix(mut self, prefix: impl AsRef<str>) -> Self {
@@ -240,6 +245,10 @@ pub struct Dialect {
     /// that the same transaction already covers.
     ///
     /// For ids that the application chose, the session remembers 64-bit hashes of the last 4,096.
+    ///
+    /// This also covers an id that another session generated with a
+    /// [prefix](ServerConfig::message_id_prefix) of the same length. But such an id is refused in a
+    /// transaction, which must not commit without its ACK, and in a session that has never subscribed.
     pub ack_of_settled: Tolerance,
     /// Whether to accept an UNSUBSCRIBE for a subscription that has already ended. It is confirmed
     /// without an event. The session remembers 64-bit hashes of the last 64 names.

@@ -7,8 +7,8 @@
 //! A delivery is *settled* once the session stops tracking it: after ACK, NACK or
 //! [`Server::release`], or immediately in `auto` mode.
 //!
-//! Generated message ids repeat in every session unless you set
-//! [`ServerConfig::message_id_prefix`].
+//! A server with queues must set [`ServerConfig::message_id_prefix`], or an ACK from an earlier
+//! connection can settle another message.
 //!
 //! # States
 //!

@@ -176,7 +176,7 @@ impl<I: Instant, T> Server<I, T> {
     /// returned immediately. Otherwise the session keeps it until the delivery is settled or the
     /// session ends.
     ///
-    /// The default `message-id` is [not unique across sessions](Delivery#message-ids).
+    /// The default ids are [not unique across sessions](Delivery#message-ids).
     ///
     /// # Errors
     ///
@@ -274,14 +274,11 @@ impl<I: Instant, T> Server<I, T> {
             }
             match message_id {
                 Some(id) => head.header(name::MESSAGE_ID.as_bytes(), id.as_bytes())?,
-                None => head.line(name::MESSAGE_ID, |out| {
-                    out.extend_from_slice(self.deliveries.message_id_prefix.as_bytes());
-                    out.extend_from_slice(generated.message_id());
-                }),
+                None => write_id(&mut head, name::MESSAGE_ID, generated.message_id()),
             }
             match ack_id {
                 Some(id) => head.header(name::ACK.as_bytes(), id.as_bytes())?,
-                None if has_ack => head.raw_header(name::ACK, generated.ack_id()),
+                None if has_ack => write_id(&mut head, name::ACK, generated.ack_id()),
                 None => {}
             }
             if long_tail.is_none() {
@@ -324,6 +321,15 @@ impl<I: Instant, T> Server<I, T> {
             _ => RequestError::Ended,
         }
     }
+}
+
+/// Writes a generated id, which needs no escaping.
+#[inline]
+fn write_id(head: &mut HeadWriter<'_>, name: &str, [prefix, suffix]: [&[u8]; 2]) {
+    head.line(name, |out| {
+        out.extend_from_slice(prefix);
+        out.extend_from_slice(suffix);
+    });
 }
 
 /// A MESSAGE that was queued.

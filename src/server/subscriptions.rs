@@ -113,6 +113,11 @@ impl Subscriptions {
         self.slots.len()
     }
 
+    /// Returns whether the session has had a subscription, even if it has ended.
+    pub(super) fn has_subscribed(&self) -> bool {
+        self.created > 0
+    }
+
     /// Adds a subscription. Returns `None` if its id is in use.
     pub(super) fn insert(
         &mut self,

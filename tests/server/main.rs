@@ -9,6 +9,7 @@ mod clock;
 mod counts;
 mod deliveries;
 mod dialects;
+mod earlier_sessions;
 mod errors;
 mod foreign;
 mod heart_beats;

@@ -171,11 +171,14 @@ impl ChosenIdIndex {
         self.by_subscription.contains_key(&(message.key, to.id, to.subscription.number))
     }
 
-    pub(super) fn collides_with(&self, prefix: &str, generated: &GeneratedId) -> bool {
-        let mut message_id = SmallVec::<[u8; 64]>::from_slice(prefix.as_bytes());
-        message_id.extend_from_slice(generated.message_id());
-        self.messages.contains_key(&SharedStr::from_checked(&message_id))
-            || self.by_ack_id.contains_key(&SharedStr::from_checked(generated.ack_id()))
+    pub(super) fn collides_with(&self, generated: &GeneratedId<'_>) -> bool {
+        let join = |[prefix, suffix]: [&[u8]; 2]| {
+            let mut id = SmallVec::<[u8; 64]>::from_slice(prefix);
+            id.extend_from_slice(suffix);
+            SharedStr::from_checked(&id)
+        };
+        self.messages.contains_key(&join(generated.message_id()))
+            || self.by_ack_id.contains_key(&join(generated.ack_id()))
     }
 
     /// Frees the nodes that the maps retain. All of them must be empty.

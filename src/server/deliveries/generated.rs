@@ -1,32 +1,48 @@
-//! Formats and parses the ids that a session generates.
+//! Writes and recognises the ids that a session generates.
+//!
+//! | id | form | example |
+//! |---|---|---|
+//! | `message-id` | prefix, tag, slot | `p-7-3` |
+//! | `ack` | prefix, `a`, tag, slot | `p-a7-3` |
+//! | `message-id` in `auto` mode | prefix, tag | `p-7` |
+//! | `ack` in `auto` mode | prefix, `c`, tag | `p-c7` |
+//!
+//! With the slot, an ACK finds its delivery without a search.
 
+use alloc::boxed::Box;
+
+use super::TagAndSlot;
 use crate::frame::text;
 use crate::server::tables::Index;
 
-/// Starts a generated `ack` id in the client modes, so that it differs from the `message-id`.
-const ACK_PREFIX: u8 = b'a';
+/// Marks a generated `ack` id in the client modes, so that it differs from the `message-id`.
+const ACK_MARK: u8 = b'a';
 
-/// Starts a generated `ack` id in `auto` mode.
-const CONSUMED_PREFIX: u8 = b'c';
+/// Marks a generated `ack` id in `auto` mode.
+const CONSUMED_MARK: u8 = b'c';
 
-/// The generated ids of one delivery.
-///
-/// The `message-id` consists of the tag and the slot, as in `7-3`, so an ACK finds its delivery
-/// without a search. In `auto` mode there is no slot. The `ack` id adds a leading letter. The
-/// configured `message_id_prefix` is not stored here.
-pub(in crate::server) struct GeneratedId {
-    bytes: [u8; Self::MAX_LEN],
-    start: usize,
+/// The text that starts each generated id, and tells it from those of other sessions.
+#[derive(Debug, Default)]
+pub(super) struct IdPrefix(Box<[u8]>);
+
+/// What a generated `ack` id refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum AckId {
+    /// A delivery in one of the client modes.
+    Tracked(TagAndSlot),
+    /// The tag of a delivery in `auto` mode.
+    Consumed(u64),
 }
 
-impl GeneratedId {
-    /// The maximum length of an id: a letter, the digits of a `u64`, a hyphen, and the digits of a
-    /// `u32`.
-    const MAX_LEN: usize = 32;
+impl IdPrefix {
+    pub(super) fn new(prefix: Box<str>) -> Self {
+        Self(prefix.into_boxed_bytes())
+    }
 
+    /// Generates the ids of a delivery. One in `auto` mode has no slot.
     #[inline]
-    pub(super) fn new(tag: u64, index: Option<Index>) -> Self {
-        let mut bytes = [0; Self::MAX_LEN];
+    pub(super) fn generate(&self, tag: u64, index: Option<Index>) -> GeneratedId<'_> {
+        let mut bytes = [0; MAX_SUFFIX_LEN];
         let mut write_before = |end: usize, sign: u8, number: u64| {
             let start = text::write_decimal(number, bytes.get_mut(..end).unwrap_or_default()) - 1;
             if let Some(first) = bytes.get_mut(start) {
@@ -36,48 +52,105 @@ impl GeneratedId {
         };
         let start = match index {
             Some(index) => {
-                let hyphen = write_before(Self::MAX_LEN, b'-', index.into());
-                write_before(hyphen, ACK_PREFIX, tag)
+                let hyphen = write_before(MAX_SUFFIX_LEN, b'-', index.into());
+                write_before(hyphen, ACK_MARK, tag)
             }
-            None => write_before(Self::MAX_LEN, CONSUMED_PREFIX, tag),
+            None => write_before(MAX_SUFFIX_LEN, CONSUMED_MARK, tag),
         };
-        Self { bytes, start }
+        GeneratedId { prefix: &self.0, bytes, start }
     }
 
-    pub(in crate::server) fn message_id(&self) -> &[u8] {
-        self.bytes.get(self.start + 1..).unwrap_or_default()
+    /// Parses a `message-id` of this session's client modes.
+    pub(super) fn parse_message_id(&self, id: &str) -> Option<TagAndSlot> {
+        parse_tag_and_slot(id.as_bytes().strip_prefix(&*self.0)?)
     }
 
-    pub(in crate::server) fn ack_id(&self) -> &[u8] {
-        self.bytes.get(self.start..).unwrap_or_default()
+    /// Parses an `ack` id of this session.
+    #[inline]
+    pub(super) fn parse_ack_id(&self, id: &[u8]) -> Option<AckId> {
+        parse_ack_suffix(id.strip_prefix(&*self.0)?)
+    }
+
+    /// Returns whether another session may have generated this `message-id`.
+    ///
+    /// Many ids end with two numbers, such as `order-2026-17`, so the other prefix must have the
+    /// length of this one.
+    pub(super) fn is_foreign_message_id(&self, id: &str) -> bool {
+        let Some((prefix, suffix)) = id.as_bytes().split_at_checked(self.0.len()) else {
+            return false;
+        };
+        self.is_sibling(prefix) && parse_tag_and_slot(suffix).is_some()
+    }
+
+    /// Parses an `ack` id that another session may have generated.
+    pub(super) fn parse_foreign_ack_id(&self, id: &[u8]) -> Option<AckId> {
+        let mark = memchr::memrchr2(ACK_MARK, CONSUMED_MARK, id)?;
+        let (prefix, suffix) = id.split_at_checked(mark)?;
+        if self.is_sibling(prefix) { parse_ack_suffix(suffix) } else { None }
+    }
+
+    /// Returns whether `other` looks like the prefix of another session of the same server.
+    fn is_sibling(&self, other: &[u8]) -> bool {
+        let own = &*self.0;
+        let has_separator = own.last().is_some_and(|last| !last.is_ascii_alphanumeric());
+        if has_separator && other.last() != own.last() {
+            return false;
+        }
+        if other.len() == own.len() {
+            return other != own;
+        }
+        // A counter without padding changes the length. But if one prefix is part of the other, the
+        // client has more likely cut or extended the id.
+        let (short, long) = if other.len() < own.len() { (other, own) } else { (own, other) };
+        has_separator && !long.starts_with(short) && !long.ends_with(short)
     }
 }
 
-/// Parses a generated `ack` id of the client modes into its tag and slot.
-pub(super) fn parse_ack(id: &[u8]) -> Option<(u64, Index)> {
-    parse(id.strip_prefix(&[ACK_PREFIX])?)
+/// The maximum length of an id after its prefix: a letter, the digits of a `u64`, a hyphen, and the
+/// digits of a `u32`.
+const MAX_SUFFIX_LEN: usize = 32;
+
+/// The generated ids of one delivery. Each is returned in two parts, to be written in order.
+pub(in crate::server) struct GeneratedId<'a> {
+    prefix: &'a [u8],
+    bytes: [u8; MAX_SUFFIX_LEN],
+    /// The position of the mark in `bytes`.
+    start: usize,
 }
 
-/// Parses a generated `ack` id of `auto` mode into its tag.
-pub(super) fn parse_consumed(id: &str) -> Option<u64> {
-    match number(id.strip_prefix(char::from(CONSUMED_PREFIX))?.as_bytes())? {
-        (tag, []) => Some(tag),
+impl GeneratedId<'_> {
+    pub(in crate::server) fn message_id(&self) -> [&[u8]; 2] {
+        [self.prefix, self.bytes.get(self.start + 1..).unwrap_or_default()]
+    }
+
+    pub(in crate::server) fn ack_id(&self) -> [&[u8]; 2] {
+        [self.prefix, self.bytes.get(self.start..).unwrap_or_default()]
+    }
+}
+
+#[inline]
+fn parse_ack_suffix(suffix: &[u8]) -> Option<AckId> {
+    match suffix {
+        [ACK_MARK, rest @ ..] => parse_tag_and_slot(rest).map(AckId::Tracked),
+        [CONSUMED_MARK, rest @ ..] => match number(rest)? {
+            (tag, []) => Some(AckId::Consumed(tag)),
+            _ => None,
+        },
         _ => None,
     }
 }
 
-/// Parses a generated `message-id`, without its prefix, into its tag and slot.
 #[inline]
-pub(super) fn parse(id: &[u8]) -> Option<(u64, Index)> {
-    let (tag, [b'-', index @ ..]) = number(id)? else { return None };
+fn parse_tag_and_slot(text: &[u8]) -> Option<TagAndSlot> {
+    let (tag, [b'-', index @ ..]) = number(text)? else { return None };
     match number(index)? {
         (index, []) => Some((tag, Index::try_from(index).ok()?)),
         _ => None,
     }
 }
 
-/// Splits a leading number from `text`. Parsing stops after an initial zero, because [`GeneratedId`]
-/// never writes leading zeros.
+/// Splits a leading number from `text`. Parsing stops after an initial zero, because generated ids
+/// have no leading zeros.
 #[inline]
 fn number(text: &[u8]) -> Option<(u64, &[u8])> {
     let [first @ b'0'..=b'9', rest @ ..] = text else { return None };
@@ -96,23 +169,34 @@ fn number(text: &[u8]) -> Option<(u64, &[u8])> {
 
 #[cfg(test)]
 mod tests {
+    use alloc::format;
+
     use super::*;
 
     #[test]
     fn generated_id_round_trips() {
-        for (tag, index, text) in [
-            (1, 0, "1-0"),
-            (90, 305, "90-305"),
-            (9_999_999_999_999_999_999, Index::MAX, "9999999999999999999-4294967295"),
-        ] {
-            let id = GeneratedId::new(tag, Some(index));
-            assert_eq!(id.message_id(), text.as_bytes());
-            assert_eq!(parse(text.as_bytes()), Some((tag, index)));
+        for prefix in ["", "a1-"] {
+            let ids = IdPrefix::new(prefix.into());
+            for (tag, index, text) in [
+                (1, 0, "1-0"),
+                (90, 305, "90-305"),
+                (9_999_999_999_999_999_999, Index::MAX, "9999999999999999999-4294967295"),
+            ] {
+                let id = ids.generate(tag, Some(index));
+                let message_id = format!("{prefix}{text}");
+                assert_eq!(id.message_id().concat(), message_id.as_bytes());
+                assert_eq!(ids.parse_message_id(&message_id), Some((tag, index)));
+                let ack_id = id.ack_id().concat();
+                assert_eq!(ids.parse_ack_id(&ack_id), Some(AckId::Tracked((tag, index))));
+                let ack_id = ids.generate(tag, None).ack_id().concat();
+                assert_eq!(ids.parse_ack_id(&ack_id), Some(AckId::Consumed(tag)));
+            }
         }
     }
 
     #[test]
     fn malformed_generated_ids_do_not_parse() {
+        let ids = IdPrefix::default();
         for text in [
             "",
             "-",
@@ -130,11 +214,10 @@ mod tests {
             "c1-1",
             "18446744073709551616-0",
         ] {
-            assert_eq!(parse(text.as_bytes()), None, "{text:?}");
+            assert_eq!(ids.parse_message_id(text), None, "{text:?}");
         }
-        assert_eq!(
-            (parse_consumed("c7"), parse_consumed("7"), parse_consumed("c07")),
-            (Some(7), None, None)
-        );
+        for text in ["7", "a7", "c07", "c7-1"] {
+            assert_eq!(ids.parse_ack_id(text.as_bytes()), None, "{text:?}");
+        }
     }
 }

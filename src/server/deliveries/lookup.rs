@@ -7,9 +7,10 @@
 //!   copy.
 //! * An available delivery matches by `message-id` alone, which the dialect may accept.
 //! * The id belonged, or may have belonged, to a settled delivery.
+//! * Another session may have generated the id.
 
 use super::chosen::ChosenIdIndex;
-use super::generated::{parse, parse_ack, parse_consumed};
+use super::generated::AckId;
 use super::{Available, Deliveries, Hold, Receiver, Transacted};
 use crate::server::config::{AckInAuto, Dialect};
 use crate::server::subscriptions::Subscriptions;
@@ -29,6 +30,10 @@ pub(in crate::server) enum Lookup {
     Consumed,
     /// Only the `message-id` matches, and the dialect forbids that or the match is ambiguous.
     Mismatched,
+    /// The id looks like one that another session generated.
+    Foreign,
+    /// The same, for a delivery in `auto` mode.
+    ForeignConsumed,
     /// The id matches no delivery of this session.
     Unknown,
 }
@@ -55,14 +60,25 @@ impl<T> Search<'_, T> {
             return Lookup::Settled;
         }
         let tolerance = self.dialect.ack_by_message_id;
-        let consumed =
-            if self.dialect.ack_in_auto == AckInAuto::Written { parse_consumed(id) } else { None };
-        match self.by_message_id_alone(id, tolerance) {
-            Some(lookup) => lookup,
-            None if parse_ack(id.as_bytes()).is_some_and(|id| self.is_gone(id)) => Lookup::Settled,
-            None if consumed.is_some_and(|tag| self.was_delivered(tag)) => Lookup::Consumed,
-            None if tolerance.accepts() => self.by_message_id(id),
-            None => Lookup::Unknown,
+        if let Some(lookup) = self.by_message_id_alone(id, tolerance) {
+            return lookup;
+        }
+        let prefix = &self.deliveries.prefix;
+        let has_ack_in_auto = self.dialect.ack_in_auto == AckInAuto::Written;
+        match prefix.parse_ack_id(id.as_bytes()) {
+            Some(AckId::Tracked(id)) if self.is_gone(id) => return Lookup::Settled,
+            Some(AckId::Consumed(tag)) if has_ack_in_auto && self.was_delivered(tag) => {
+                return Lookup::Consumed;
+            }
+            _ => {}
+        }
+        let lookup = if tolerance.accepts() { self.by_message_id(id) } else { Lookup::Unknown };
+        match (lookup, prefix.parse_foreign_ack_id(id.as_bytes())) {
+            (Lookup::Unknown, Some(AckId::Tracked(_))) => Lookup::Foreign,
+            (Lookup::Unknown, Some(AckId::Consumed(_))) if has_ack_in_auto => {
+                Lookup::ForeignConsumed
+            }
+            _ => lookup,
         }
     }
 
@@ -88,7 +104,7 @@ impl<T> Search<'_, T> {
         // `message-id`. Ignoring the ACK risks a redelivery, whereas settling another copy could
         // lose it.
         let may_be_repeated = self.deliveries.remembered.pairs
-            && self.deliveries.parse_message_id(message_id).is_some_and(|(tag, index)| {
+            && self.deliveries.prefix.parse_message_id(message_id).is_some_and(|(tag, index)| {
                 tag <= self.deliveries.last_generated && self.is_gone((tag, index))
             })
             && (subscriptions.by_id(id).is_some() || subscriptions.remembers_id(id));
@@ -166,11 +182,16 @@ impl<T> Search<'_, T> {
 
     /// Classifies a `message-id` that matches no unacknowledged delivery.
     fn past_message(&self, message_id: &str) -> Lookup {
-        let is_settled =
-            self.deliveries.parse_message_id(message_id).is_some_and(|id| self.is_gone(id))
-                || self
-                    .remembers(|chosen| chosen.message_ids.contains(Fingerprint::of(message_id)));
-        if is_settled { Lookup::Settled } else { Lookup::Unknown }
+        let prefix = &self.deliveries.prefix;
+        let is_settled = prefix.parse_message_id(message_id).is_some_and(|id| self.is_gone(id))
+            || self.remembers(|chosen| chosen.message_ids.contains(Fingerprint::of(message_id)));
+        if is_settled {
+            Lookup::Settled
+        } else if prefix.is_foreign_message_id(message_id) {
+            Lookup::Foreign
+        } else {
+            Lookup::Unknown
+        }
     }
 
     fn remembers(&self, question: impl FnOnce(&ChosenIdIndex) -> bool) -> bool {
@@ -195,7 +216,7 @@ impl<T> Deliveries<T> {
         if let Some(index) = self.chosen.as_ref().and_then(|chosen| chosen.with_ack_id(id)) {
             return Some(index);
         }
-        let (tag, index) = parse_ack(id)?;
+        let AckId::Tracked((tag, index)) = self.prefix.parse_ack_id(id)? else { return None };
         let entry = self.entries.get(index)?;
         (entry.tag == tag && entry.ids.ack_id.is_none()).then_some(index)
     }
@@ -253,12 +274,8 @@ impl<T> Deliveries<T> {
         transacted
     }
 
-    fn parse_message_id(&self, id: &str) -> Option<(u64, Index)> {
-        parse(id.strip_prefix(&*self.message_id_prefix)?.as_bytes())
-    }
-
     fn with_generated_message_id(&self, id: &str) -> Option<Index> {
-        let (tag, index) = self.parse_message_id(id)?;
+        let (tag, index) = self.prefix.parse_message_id(id)?;
         let entry = self.entries.get(index)?;
         (entry.tag == tag && entry.ids.message_id.is_none()).then_some(index)
     }

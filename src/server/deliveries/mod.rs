@@ -18,7 +18,7 @@ use core::{fmt, iter, mem};
 
 use self::chosen::ChosenIdIndex;
 pub(super) use self::chosen::{ChosenIds, Remembered};
-use self::generated::GeneratedId;
+use self::generated::{GeneratedId, IdPrefix};
 pub(super) use self::lookup::{Lookup, Search};
 use self::tag_set::TagSet;
 use super::config::AckScope;
@@ -53,7 +53,7 @@ pub(super) struct Deliveries<T> {
     entries: Slots<Entry<T>>,
     /// Each subscription's deliveries, keyed by the subscription's slot.
     lists: BTreeMap<Index, List>,
-    pub(super) message_id_prefix: Box<str>,
+    prefix: IdPrefix,
     next_tag: u64,
     /// The tag of the newest delivery that was added with a generated `message-id`, or 0.
     last_generated: u64,
@@ -157,7 +157,7 @@ pub(super) struct Available {
 impl<T> Deliveries<T> {
     pub(super) fn new(message_id_prefix: Box<str>) -> Self {
         Self {
-            message_id_prefix,
+            prefix: IdPrefix::new(message_id_prefix),
             entries: Slots::new(),
             lists: BTreeMap::new(),
             next_tag: 1,
@@ -182,8 +182,8 @@ impl<T> Deliveries<T> {
 
     /// Returns the ids to generate for the next delivery.
     #[inline]
-    pub(super) fn next_id(&self, is_auto: bool) -> GeneratedId {
-        GeneratedId::new(self.next_tag, (!is_auto).then(|| self.entries.next_index()))
+    pub(super) fn next_id(&self, is_auto: bool) -> GeneratedId<'_> {
+        self.prefix.generate(self.next_tag, (!is_auto).then(|| self.entries.next_index()))
     }
 
     pub(super) fn has_chosen_ids(&self) -> bool {
@@ -194,7 +194,7 @@ impl<T> Deliveries<T> {
     /// a proxy that forwards the ids of another session of this crate.
     pub(super) fn skip_chosen_ids(&mut self, is_auto: bool) {
         let Some(chosen) = &self.chosen else { return };
-        while chosen.collides_with(&self.message_id_prefix, &self.next_id(is_auto)) {
+        while chosen.collides_with(&self.next_id(is_auto)) {
             self.next_tag += 1;
         }
     }

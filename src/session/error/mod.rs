@@ -169,7 +169,8 @@ pub enum ProtocolError {
     DuplicateTransaction,
     /// A frame referred to a transaction that is not open.
     UnknownTransaction,
-    /// ACK or NACK referred to a message that was never delivered or is already acknowledged.
+    /// ACK or NACK referred to a message that this session never delivered, or that is already
+    /// acknowledged.
     UnknownDelivery,
     /// A 1.2 ACK or NACK used the message's `message-id` instead of its `ack` header.
     AckByMessageId(Command),
@@ -240,9 +241,10 @@ impl fmt::Display for ProtocolError {
             Self::UnknownTransaction => {
                 f.write_str("the transaction was never begun or has already ended")
             }
-            Self::UnknownDelivery => {
-                f.write_str("the message was never delivered or is already acknowledged")
-            }
+            Self::UnknownDelivery => f.write_str(
+                "the message was never delivered or is already acknowledged; \
+                 ids do not survive a reconnect",
+            ),
             Self::AckByMessageId(command) => write!(
                 f,
                 "{command} must use the ack header of the MESSAGE as its id, not the message-id"

@@ -53,6 +53,9 @@ fn config(script: &mut Script) -> ServerConfig {
     if script.one_in(4) {
         config = config.ignore_blank_body();
     }
+    if script.one_in(20) {
+        config = config.message_id_prefix("prefix-");
+    }
     match write_timeout {
         Some(timeout) if script.one_in(2) => config.strict_write_timeout(timeout),
         Some(timeout) => config.write_timeout(timeout),
