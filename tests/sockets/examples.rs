@@ -347,9 +347,8 @@ fn check_broker_closing(stage: SessionStage, how: CloseKind) {
 
 #[test]
 fn connection_failure_is_printed_on_one_line() {
-    // The port is in use, but nothing listens on it.
-    let (near, _far) = peer::sockets();
-    let taken = near.local_addr().unwrap();
+    let port = peer::ClosedPort::reserve();
+    let taken = port.address();
     let (status, stdout, stderr) = client(&format!("{taken} send /q x"));
     assert_eq!((status, &*stdout, stderr.lines().count()), (1, "", 1));
     assert!(stderr.starts_with(&format!("{taken}: ")), "{stderr}");
@@ -525,6 +524,7 @@ fn run_with_reply(bytes: &str, args: &str) -> Exit {
 }
 
 fn listen() -> (TcpListener, String) {
+    stomp_test::open_files::raise_limit();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     (listener, address)

@@ -70,14 +70,10 @@ struct Usage {
     files: usize,
 }
 
-/// Returns how many files the cases may hold together. On macOS the default limit is 256.
+/// Returns how many files the cases may hold together. That matters only if the hard limit is low.
 fn max_files() -> usize {
-    #[cfg(unix)]
-    let limit = usize::try_from(rlimit::increase_nofile_limit(16_384).unwrap()).unwrap();
-    #[cfg(not(unix))]
-    let limit = usize::MAX;
     // Some ordinary cases open a few more than their share.
-    limit.saturating_sub(48)
+    stomp_test::open_files::raise_limit().saturating_sub(48)
 }
 
 impl Attack {

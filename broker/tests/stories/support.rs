@@ -65,6 +65,7 @@ pub(crate) async fn start_in_memory(config: Config, limits: MemoryLimits) -> Tes
 }
 
 pub(crate) async fn start_with_backend(config: Config, backend: impl Backend) -> TestBroker {
+    stomp_test::open_files::raise_limit();
     let any = |protocol| Address { protocol, address: "127.0.0.1:0".into() };
     let addresses = [any(Protocol::Tcp), any(Protocol::WebSocket)];
     let broker = Broker::bind(config, backend, &addresses).await.unwrap();
@@ -212,6 +213,11 @@ impl Wire {
             frames.push(frame);
         }
         frames
+    }
+
+    /// Closes the connection now. A dropped socket stays open while another test starts a process.
+    pub(crate) async fn close(mut self) {
+        self.stream.shutdown().await.unwrap();
     }
 
     /// Checks that the broker ends the stream without sending another frame.

@@ -12,8 +12,9 @@
 //! | `model` | a reference model of the server | `pair`, `exhaustive_acks` |
 //! | `pair` | both ends, the network between them, and a clock | `pair`, fuzz target `pair` |
 //! | `decoding`, `expect`, `naive` | decoding in every chunking, and a reference decoder | codec tests, fuzz targets |
-//! | `peer` | a scripted peer on a real socket | `driver_leaks`, `sockets`, `programs` |
+//! | `peer` | a scripted peer on a real socket; a closed port | `driver_leaks`, `sockets`, `programs`, `readme`, `tls` |
 //! | `process` | a child process with captured output | `programs`, `stories`, `hostile` |
+//! | `open_files` | raises the limit on open files | `peer`, `process`, suites with sockets or many runtimes |
 
 extern crate alloc;
 
@@ -29,6 +30,7 @@ pub mod expect;
 pub mod heart_beat_check;
 pub mod model;
 pub mod naive;
+pub mod open_files;
 pub mod pair;
 pub mod peer;
 pub mod pipe;

@@ -1,10 +1,11 @@
 //! A scripted broker on a real socket. It runs a session up to a chosen stage, then closes in a chosen way.
 
+use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
-use socket2::SockRef;
+use socket2::{Domain, SockRef, Socket, Type};
 
 /// The timeout for any single step. Only a hanging test reaches it.
 pub const LIMIT: Duration = Duration::from_secs(60);
@@ -48,8 +49,33 @@ pub const CONNECTED: &[u8] = b"CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\
 
 /// Both ends of a connection.
 pub fn sockets() -> (TcpStream, TcpStream) {
+    crate::open_files::raise_limit();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     (TcpStream::connect(listener.local_addr().unwrap()).unwrap(), listener.accept().unwrap().0)
+}
+
+/// A port that refuses connections for as long as this value exists.
+///
+/// The port of a dropped listener does not: another test can take it, or be starting a process,
+/// which keeps the listener open until `exec`. This is the port of a connection's client end.
+pub struct ClosedPort {
+    client: TcpStream,
+    _server: TcpStream,
+}
+
+impl ClosedPort {
+    pub fn reserve() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        // Without `bind`, other clients could share the port, and connect to themselves.
+        client.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).unwrap();
+        client.connect(&listener.local_addr().unwrap().into()).unwrap();
+        Self { client: client.into(), _server: listener.accept().unwrap().0 }
+    }
+
+    pub fn address(&self) -> SocketAddr {
+        self.client.local_addr().unwrap()
+    }
 }
 
 /// Acts as the broker until the session reaches `stage`.

@@ -43,6 +43,9 @@ impl Program {
     }
 
     pub fn run(command: &mut Command) -> Self {
+        crate::open_files::raise_limit();
+        // This variable makes clap write colour codes even to a pipe.
+        command.env_remove("CLICOLOR_FORCE");
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         // Both pipes are always drained, so that the program never waits for the test.
         let pipe = BufReader::new(child.stdout.take().unwrap());
@@ -95,7 +98,9 @@ impl Program {
     /// Sends a signal, such as `"TERM"`.
     #[cfg(unix)]
     pub fn signal(&self, name: &str) {
-        let status = Command::new("kill").args(["-s", name, &self.id().to_string()]).status();
+        // Every shell has `kill`, but a minimal system has no program of that name.
+        let script = format!("kill -s {name} {}", self.id());
+        let status = Command::new("sh").args(["-c", &script]).status();
         assert!(status.unwrap().success(), "cannot send SIG{name}");
     }
 

@@ -71,6 +71,7 @@ pub(crate) fn run_over_tcp(servers: &[Server], check: impl AsyncFn(&Fixture) -> 
 }
 
 fn run_on_endpoints(support: &dyn Fn(Server, Transport) -> Support, check: &dyn Check) {
+    stomp_test::open_files::raise_limit();
     let mut failures = Vec::new();
     thread::scope(|scope| {
         let mut runs = Vec::new();

@@ -327,6 +327,7 @@ pub(crate) fn silent_peer_times_out<K: Kind>() {
 }
 
 pub(crate) fn with_time_limit(case: fn()) {
+    stomp_test::open_files::raise_limit();
     let (done, is_done) = mpsc::channel();
     thread::spawn(move || {
         case();

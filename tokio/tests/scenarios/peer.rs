@@ -63,6 +63,7 @@ pub(crate) fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
 impl Peer {
     /// Returns a configuration that connects to a new peer, and that peer.
     pub(crate) fn attach(config: Config) -> (Config, Self) {
+        stomp_test::open_files::raise_limit();
         let (sender, receiver) = mpsc::unbounded_channel();
         let config = config.connector(move |_| {
             let (broker_end, client_end) = tokio::io::duplex(4096);

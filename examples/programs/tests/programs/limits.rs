@@ -11,7 +11,7 @@ pub(crate) fn close_kinds() -> impl Iterator<Item = CloseKind> {
         .filter(|how| stomp_test::quick_or_full(*how != CloseKind::Silence, true))
 }
 
-/// Makes the tests that open many files take turns, because macOS allows a process only 256.
+/// Makes the tests that open many files take turns, in case the hard limit is low.
 pub(crate) fn reserve_files() -> MutexGuard<'static, ()> {
     static FILES: Mutex<()> = Mutex::new(());
     FILES.lock().unwrap_or_else(PoisonError::into_inner)
