@@ -23,12 +23,14 @@ mod stopping;
 mod worker;
 
 use core::time::Duration;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
+use stomp_test::peer::ClosedPort;
 use stomp_tokio::{Backoff, Client, Config, ConnectionEvent, SendError, testing};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional, duplex};
 use tokio::net::{TcpListener, TcpStream};
@@ -69,6 +71,17 @@ async fn proxy(listener: TcpListener, broker: SocketAddr) {
     }
 }
 
+/// Waits until a port is free. A dropped listener stays open while another test starts a process.
+async fn listen_again(address: SocketAddr) -> TcpListener {
+    loop {
+        match TcpListener::bind(address).await {
+            Ok(listener) => return listener,
+            Err(error) => assert_eq!(error.kind(), ErrorKind::AddrInUse),
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+}
+
 /// Reads a frame that starts with `command`, and writes `reply`.
 async fn answer(socket: &mut TcpStream, command: &str, reply: &str) {
     let mut frame = Vec::new();
@@ -98,6 +111,7 @@ fn the_pages_show_the_examples_verbatim() {
 }
 
 fn example(name: &str, url: &str) -> Command {
+    stomp_test::open_files::raise_limit();
     let test = std::env::current_exe().unwrap();
     let mut command = Command::new(test.ancestors().nth(2).unwrap().join("examples").join(name));
     command.arg(url).kill_on_drop(true);
@@ -203,7 +217,7 @@ async fn the_worker_survives_broker_restarts() {
             running.await.unwrap_err();
             let is_lost = |event| matches!(event, ConnectionEvent::Disconnected { .. });
             while !is_lost(events.recv().await.unwrap()) {}
-            running = tokio::spawn(proxy(TcpListener::bind(address).await.unwrap(), broker));
+            running = tokio::spawn(proxy(listen_again(address).await, broker));
         }
         assert_eq!(worker.try_wait().unwrap(), None, "the worker has exited");
         worker.kill().await.unwrap();
@@ -214,10 +228,8 @@ async fn the_worker_survives_broker_restarts() {
 #[tokio::test]
 async fn the_worker_ends_with_an_error_when_there_is_no_broker() {
     with_timeout(async {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = local_url(listener.local_addr().unwrap());
-        drop(listener);
-        let status = example("worker", &url).status().await.unwrap();
+        let port = ClosedPort::reserve();
+        let status = example("worker", &local_url(port.address())).status().await.unwrap();
         assert_eq!(status.code(), Some(1));
     })
     .await;

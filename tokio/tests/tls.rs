@@ -131,9 +131,8 @@ async fn a_port_without_tls_is_an_error() {
 #[tokio::test]
 async fn closed_port_or_unknown_host_is_an_io_error() {
     with_timeout(async {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let closed = format!("stomp://{}", listener.local_addr().unwrap());
-        drop(listener);
+        let port = stomp_test::peer::ClosedPort::reserve();
+        let closed = format!("stomp://{}", port.address());
         // A label this long is invalid, so the lookup fails without asking a name server.
         let unknown = format!("stomp://{}.invalid", "a".repeat(70));
         for url in [closed, unknown] {

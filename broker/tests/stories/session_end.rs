@@ -30,6 +30,8 @@ async fn assert_late_frames_ignored(broker: &TestBroker) {
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;
     assert_eq!(peer.bodies(1).await, ["marker"]);
     peer.expect_silence().await;
+    // A dropped socket stays open while another test starts a process, and would get the next marker.
+    peer.disconnect().await;
 }
 
 #[tokio::test]

@@ -7,10 +7,10 @@ use stomp_broker::{Address, Broker, Config, Protocol};
 use stomp_proto::client::{Event, SendRequest, SubscribeRequest};
 use stomp_proto::{ClientConfig, CloseReason, Limits};
 use tokio::net::TcpStream;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tokio_tungstenite::tungstenite::Message;
 
-use crate::support::{Peer, start};
+use crate::support::{Peer, QUIET, start, within};
 use crate::websocket_client::Socket;
 
 #[tokio::test]
@@ -34,7 +34,13 @@ async fn shutdown_sends_an_error_on_every_connection() {
     drop(silent);
     let address = broker.tcp;
     broker.join().await;
-    assert!(TcpStream::connect(address).await.is_err());
+    // A dropped listener stays open while another test starts a process.
+    within(async {
+        while TcpStream::connect(address).await.is_ok() {
+            sleep(QUIET).await;
+        }
+    })
+    .await;
 }
 
 #[tokio::test]

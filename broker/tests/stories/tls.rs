@@ -278,8 +278,11 @@ async fn plain_text_on_a_tls_port_is_explained() {
     let url = format!("ws://{}/", program.address("wss"));
     let error = within(tokio_tungstenite::connect_async(url)).await.unwrap_err();
     assert!(error.to_string().contains("400"), "{error}");
+    // The broker logs this when it sees that the client has closed its socket.
+    let is_logged =
+        program.wait_for_stderr("this port requires TLS, and the client sent plain text");
     let log = program.terminate();
-    assert!(log.contains("this port requires TLS, and the client sent plain text"), "{log}");
+    assert!(is_logged, "{log}");
 }
 
 /// Returns the forms in which editors, shells and configuration systems save PEM text.

@@ -82,6 +82,7 @@ async fn orderly_close_stops_deliveries_and_keeps_the_order_of_requests() {
         } else {
             let (mut worker, ack) = worker(&broker).await;
             worker.send(&format!("{RESULT}\n\0{ack}\n\0")).await;
+            worker.close().await;
         }
         wait_for_a_waiting_sender(&broker).await;
         sleep(QUIET).await;

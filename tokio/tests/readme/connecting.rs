@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use futures_util::future::join_all;
+use stomp_test::peer::ClosedPort;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::process::Child;
@@ -20,8 +21,8 @@ const FAIL_AT_ONCE: [&str; 3] = ["greet", "spring", "worker"];
 async fn every_example_reports_a_missing_broker() {
     let checks = names().map(|name| async move {
         if FAIL_AT_ONCE.contains(&name.as_str()) {
-            let address = unused_port().local_addr().unwrap();
-            assert_fails(start(&name, address), "ConnectionRefused", &name).await;
+            let port = ClosedPort::reserve();
+            assert_fails(start(&name, port.address()), "ConnectionRefused", &name).await;
         } else {
             assert_waits(&name).await;
         }
@@ -79,7 +80,7 @@ fn start(name: &str, broker: SocketAddr) -> Child {
     example(name, &url).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// Reserves a port on which nothing listens.
+/// Reserves a port on which nothing listens yet.
 fn unused_port() -> TcpSocket {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();

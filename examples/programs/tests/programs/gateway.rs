@@ -5,7 +5,7 @@ use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
-use stomp_test::peer::{LIMIT, read_frame};
+use stomp_test::peer::{ClosedPort, LIMIT, read_frame};
 use stomp_test::process::Program;
 use stomp_tokio::transport::ByteStream;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex, split};
@@ -282,9 +282,9 @@ fn program_passes_on_credentials_and_a_refusal() {
 
 #[test]
 fn program_sends_an_error_while_the_broker_is_down() {
-    let closed_port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed_port = ClosedPort::reserve();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
-    let program = Program::run(command.arg("127.0.0.1:0").arg(closed_port.to_string()));
+    let program = Program::run(command.arg("127.0.0.1:0").arg(closed_port.address().to_string()));
     let mut client = TcpStream::connect(program.line().replace("listening on ", "")).unwrap();
     client.set_read_timeout(Some(LIMIT)).unwrap();
     client.write_all(b"CONNECT\n\n\0").unwrap();
