@@ -105,6 +105,8 @@ pub(crate) struct TempFile(PathBuf);
 
 impl TempFile {
     pub(crate) fn new(name: &str, text: impl AsRef<[u8]>) -> Self {
+        // Several runs of this suite can share the folder.
+        let name = format!("{name}-{}", fastrand::u64(..));
         let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
         fs::write(&path, text).unwrap();
         Self(path)
