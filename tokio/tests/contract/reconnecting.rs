@@ -156,6 +156,8 @@ pub(crate) async fn prefetch_prevents_overflow_after_reconnects(f: &Fixture) -> 
         {
             fill(&client, &f.results, 0..1).await;
         }
+        // That count includes the inbox. While the inbox is full, the client would not notice the cut.
+        fill(&client, &f.results, 0..1).await;
         if sessions < 3 {
             f.cut(&client).await;
         }
