@@ -25,6 +25,8 @@ impl Broker {
         command.args(["--tcp", "127.0.0.1:0", "--ws", "127.0.0.1:0", "--memory", "256"]);
         command.args(["--log", "trace"]).env_remove("STOMP_BROKER_AMQP_URI");
         command.args(["--tls", "127.0.0.1:0", "--wss", "127.0.0.1:0", "--tls-cert"]).arg(&pem.0);
+        // Each thread adds to the peak memory, and the ceilings are for two workers on any machine.
+        command.env("TOKIO_WORKER_THREADS", "2");
         if queues == Queues::InRabbitMq {
             let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
             command.args(["--amqp", &uri, "--allow-anonymous"]);
