@@ -215,6 +215,10 @@ impl Unsubscribes {
         }
     }
 
+    pub(super) fn has_unqueued(&self) -> bool {
+        !self.unqueued.is_empty()
+    }
+
     pub(super) fn awaits_receipt(&self) -> bool {
         !self.by_receipt.is_empty()
     }

@@ -136,6 +136,30 @@ async fn disconnect_ends_in_time_although_the_broker_reads_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn disconnect_waits_for_the_unsubscribe_of_a_dropped_subscription_within_its_timeout() {
+    let limits = Limits { max_outbox_len: 16 << 10, ..Limits::CLIENT };
+    for (len, is_stuck) in [(100, false), (100_000, false), (100_000, true)] {
+        let (client, _peer, mut connection) = start(config().limits(limits.clone())).await;
+        let jobs = connection.confirm_subscribe(client.subscribe("/a").ack_on_take()).await;
+        client.send("/b").body(vec![b'x'; len]).no_receipt().await.unwrap();
+        drop(jobs);
+        let started = Instant::now();
+        let broker = async {
+            sleep(secs(1)).await;
+            if !is_stuck {
+                for command in ["SEND\n", "UNSUBSCRIBE\n", "DISCONNECT\n"] {
+                    assert!(connection.confirm().await.starts_with(command), "{len}: {command}");
+                }
+            }
+        };
+        tokio::join!(client.disconnect(), broker);
+        let limit = if is_stuck { limits.max_disconnect_timeout } else { secs(1) };
+        assert!(started.elapsed() <= limit);
+        assert_eq!(client.state().is_disconnect_confirmed, !is_stuck);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn state_reports_whether_disconnect_was_confirmed() {
     for had_outage in [false, true] {
         for answer in ["receipt", "close", "error", "silence"] {

@@ -85,7 +85,7 @@ pub(super) struct Live {
     transactions: Transactions,
     prefetch: InheritedPrefetch,
     pub(super) progress: Progress,
-    /// Whether `disconnect` has stopped waiting for pending receipts.
+    /// Whether `disconnect` has stopped waiting for pending receipts and unqueued UNSUBSCRIBEs.
     abandons_receipts: bool,
     pub(super) is_disconnect_queued: bool,
     /// When the oldest pending request was queued, or when a later receipt arrived. The server handles
@@ -257,7 +257,10 @@ impl ClientState {
         }
         live.abandons_receipts = elapsed >= self.receipts_timeout;
         // RabbitMQ drops the pending receipts when it reads DISCONNECT.
-        let waits = !live.abandons_receipts && self.ledger.pending().any(Call::is_awaited);
+        let awaits_receipt = self.ledger.pending().any(Call::is_awaited);
+        // A full outbox delays UNSUBSCRIBE but not DISCONNECT, which would overtake it.
+        let awaits_outbox = self.subscriptions.unsubscribes.has_unqueued();
+        let waits = !live.abandons_receipts && (awaits_receipt || awaits_outbox);
         if !waits && !self.ledger.has_unqueued() {
             live.is_disconnect_queued |= protocol.disconnect(now).is_ok();
         }
