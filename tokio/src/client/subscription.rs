@@ -227,7 +227,8 @@ impl<'a> Subscribe<'a> {
     ///
     /// Above half of this limit, other subscriptions receive messages only as fast as this one is
     /// read. That protects a slow reader as long as it takes a message every 5 s. The client never
-    /// stops reading while a call, such as `send`, waits for the broker.
+    /// stops reading while a call, such as `send`, waits for the broker. For the receipt of a
+    /// resubscription, it reads only up to half of the limit.
     #[doc(alias = "max_buffered_bytes")]
     pub fn max_parked_len(mut self, bytes: usize) -> Self {
         self.bounds.max_parked_len = bytes;
@@ -284,6 +285,9 @@ impl Subscription {
     ///
     /// A client can be [connected](crate::State::is_connected) while the broker keeps refusing one of
     /// its subscriptions, so a health check should look at both.
+    ///
+    /// Keep taking messages while you wait for `Active`, because a
+    /// [large backlog](Subscribe::max_parked_len) delays it.
     #[must_use]
     pub fn status(&self) -> SubscriptionStatus {
         self.messages.status()

@@ -7,8 +7,12 @@
 //! | waiting for the broker | reading pauses                                                        |
 //! |------------------------|-----------------------------------------------------------------------|
 //! | nobody                 | at the capacity; see [`MessageQueue::is_full`]                        |
-//! | another reader         | at half of `max_parked_len`; see [`MessageQueue::reading_for_others`] |
+//! | a resubscribe          | at half of `max_parked_len`; see [`MessageQueue::is_near_limit`]      |
+//! | another reader         | there too, for a time; see [`MessageQueue::reading_for_others`]       |
 //! | a call                 | never                                                                 |
+//!
+//! The last row that applies counts, and `ClientState::decide_reading` selects it. A flush waits
+//! for the broker only while the transport is blocked.
 //!
 //! A queue that exceeds `max_parked_len` although it could not pause gives up its stale messages.
 //! If that is not enough, its subscription ends.
@@ -47,8 +51,9 @@ pub enum Overflow {
     /// The client stops reading the connection until there is capacity, and keeps sending
     /// heart-beats.
     ///
-    /// While a call waits for the broker or another subscription waits for a message, it keeps
-    /// reading and parks the excess, up to [`max_parked_len`](crate::Subscribe::max_parked_len).
+    /// While a call or a resubscription waits for the broker, or another subscription waits for a
+    /// message, it keeps reading and parks the excess, within
+    /// [`max_parked_len`](crate::Subscribe::max_parked_len).
     ///
     /// RabbitMQ closes a connection that is not read for about 30 s. A
     /// [`prefetch`](crate::Subscribe::prefetch) avoids the pause.
@@ -106,14 +111,23 @@ pub(crate) enum Put {
     WithinCapacity,
     /// The message is stored, and reading may have to pause.
     AtCapacity,
+    /// The same, and more than half of `max_parked_len` is used.
+    NearLimit,
     /// The message is stored, but the subscription has to end.
     Overflow(EndReason),
     /// The queue no longer accepts messages.
     Refused(ReceivedMessage),
 }
 
-/// Whether the connection task takes the next frame, provided that no call is waiting for the
-/// broker.
+/// Who waits for the broker's next frames, if no call does.
+#[derive(Clone, Copy)]
+pub(crate) enum Waiter {
+    Nobody,
+    Resubscribe,
+    Reader,
+}
+
+/// Whether the connection task takes the next frame.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
     On,
@@ -196,7 +210,7 @@ impl MessageQueue {
             return Put::Refused(delivery);
         }
         // A message for a queue that was already near its limit shows that its pause has timed out.
-        let can_pause = is_idle && (self.pauses_indefinitely() || !self.is_near_limit(&state));
+        let can_pause = is_idle && (self.pauses_indefinitely() || !self.exceeds_half(&state));
         if state.deliveries.len() >= self.capacity {
             state.progress.get_or_insert_with(Instant::now);
             // A copy does not keep the read buffer in memory.
@@ -217,7 +231,13 @@ impl MessageQueue {
                 state.has_warned = true;
             }
         }
-        let has_capacity = state.deliveries.len() < self.capacity;
+        let result = if state.deliveries.len() < self.capacity {
+            Put::WithinCapacity
+        } else if self.exceeds_half(&state) {
+            Put::NearLimit
+        } else {
+            Put::AtCapacity
+        };
         if let Some(reader) = self.replace_reader(&mut state, None) {
             ready.push(ReadyReader(reader));
         }
@@ -229,7 +249,7 @@ impl MessageQueue {
                  a queue delivers them again, but a topic does not"
             );
         }
-        if has_capacity { Put::WithinCapacity } else { Put::AtCapacity }
+        result
     }
 
     /// Returns the memory of the ACKs of `ack_on_take` beyond the prefetch. Its reader does not wait
@@ -274,14 +294,20 @@ impl MessageQueue {
         }
         // RabbitMQ closes a connection that is not read, so stale messages alone cause no pause.
         let reads_ahead = self.bounds.capacity.is_none() && self.unacked.is_within_prefetch();
-        !reads_ahead || self.is_near_limit(&state)
+        !reads_ahead || self.exceeds_half(&state)
+    }
+
+    /// Returns whether reading pauses for this queue although a resubscribe is pending.
+    pub(crate) fn is_near_limit(&self) -> bool {
+        let state = self.lock();
+        !state.has_ended() && self.exceeds_half(&state)
     }
 
     /// Returns whether this queue lets the client read for the reader of another one.
     pub(crate) fn reading_for_others(&self, now: Instant) -> Reading {
         let state = self.lock();
         let until = state.progress.unwrap_or(now) + READER_TIMEOUT;
-        if state.has_ended() || !self.is_near_limit(&state) {
+        if state.has_ended() || !self.exceeds_half(&state) {
             Reading::On
         } else if self.pauses_indefinitely() {
             Reading::Paused { until: None }
@@ -292,7 +318,7 @@ impl MessageQueue {
         }
     }
 
-    fn is_near_limit(&self, state: &QueueState) -> bool {
+    fn exceeds_half(&self, state: &QueueState) -> bool {
         state.parked_len > self.bounds.max_parked_len / 2
     }
 

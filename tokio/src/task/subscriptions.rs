@@ -10,7 +10,7 @@ use tracing::warn;
 
 use super::call::{Key, SubscribeOptions};
 use super::frames::ProtoClient;
-use super::message_queue::{MessageQueue, Put, Reading, ReadyReader, ReceivedMessage};
+use super::message_queue::{MessageQueue, Put, Reading, ReadyReader, ReceivedMessage, Waiter};
 use super::unacked::{Phase, Scope, Ticket};
 use super::unsubscribes::{Unsubscribe, Unsubscribes, Untaken};
 use crate::error::{CallError, EndReason};
@@ -25,10 +25,12 @@ pub(super) struct Subscriptions {
     by_handle: BTreeMap<SubscriptionHandle, Key>,
     /// The subscriptions by their [ids](Entry::ids), and by the name of their temporary queue.
     by_id: BTreeMap<String, Key>,
-    /// The message queues that may be [full](MessageQueue::is_full), and those that may
+    /// The message queues that may be [full](MessageQueue::is_full), that may be
+    /// [near their limit](MessageQueue::is_near_limit), and that may
     /// [hold back other readers](MessageQueue::reading_for_others). Only a new message adds one.
     maybe_full: BTreeSet<Key>,
     maybe_near_limit: BTreeSet<Key>,
+    maybe_holding_back: BTreeSet<Key>,
     pub(super) unsubscribes: Unsubscribes,
     /// The readers to wake after the connection task's turn.
     pub(super) ready_readers: Vec<ReadyReader>,
@@ -212,6 +214,7 @@ impl Subscriptions {
     pub(super) fn end(&mut self, key: Key, reason: EndReason) {
         self.maybe_full.remove(&key);
         self.maybe_near_limit.remove(&key);
+        self.maybe_holding_back.remove(&key);
         let Some(Entry { options, messages, route, id, untaken, .. }) = self.entries.remove(&key)
         else {
             return;
@@ -257,6 +260,7 @@ impl Subscriptions {
         }
         self.maybe_full.retain(|key| self.entries.contains_key(key));
         self.maybe_near_limit.retain(|key| self.entries.contains_key(key));
+        self.maybe_holding_back.retain(|key| self.entries.contains_key(key));
         let ended = core::mem::take(&mut self.unsubscribes).into_handles();
         core::mem::take(&mut self.by_handle).into_keys().chain(ended).collect()
     }
@@ -298,7 +302,11 @@ impl Subscriptions {
             Put::WithinCapacity => {}
             Put::AtCapacity => {
                 self.maybe_full.insert(key);
+            }
+            Put::NearLimit => {
+                self.maybe_full.insert(key);
                 self.maybe_near_limit.insert(key);
+                self.maybe_holding_back.insert(key);
             }
             Put::Overflow(reason) => self.end(key, reason),
             Put::Refused(delivery) => entry.untaken.extend([delivery]),
@@ -323,13 +331,18 @@ impl Subscriptions {
 
     /// Returns whether to keep reading. This runs for every frame, so it stops at the first message
     /// queue that objects, and forgets those that do not.
-    pub(super) fn reading(&mut self, has_waiting_reader: bool, now: Instant) -> Reading {
-        let candidates =
-            if has_waiting_reader { &mut self.maybe_near_limit } else { &mut self.maybe_full };
+    pub(super) fn reading(&mut self, waiter: Waiter, now: Instant) -> Reading {
+        let candidates = match waiter {
+            Waiter::Nobody => &mut self.maybe_full,
+            Waiter::Resubscribe => &mut self.maybe_near_limit,
+            Waiter::Reader => &mut self.maybe_holding_back,
+        };
+        let paused = Reading::Paused { until: None };
         while let Some(key) = candidates.first() {
-            let reading = match self.entries.get(key) {
-                Some(entry) if has_waiting_reader => entry.messages.reading_for_others(now),
-                Some(entry) if entry.messages.is_full() => Reading::Paused { until: None },
+            let reading = match (self.entries.get(key), waiter) {
+                (Some(entry), Waiter::Nobody) if entry.messages.is_full() => paused,
+                (Some(entry), Waiter::Resubscribe) if entry.messages.is_near_limit() => paused,
+                (Some(entry), Waiter::Reader) => entry.messages.reading_for_others(now),
                 _ => Reading::On,
             };
             if reading != Reading::On {

@@ -1,11 +1,11 @@
-//! Large messages that already wait in a queue when the client subscribes.
+//! Messages that already wait in a queue when the client subscribes, and readers that are behind.
 
 use core::time::Duration;
 
-use stomp_tokio::{Client, HeartBeat};
-use tokio::time::timeout;
+use stomp_tokio::{Client, HeartBeat, SubscriptionStatus};
+use tokio::time::{sleep, timeout};
 
-use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session};
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_one_session};
 
 /// The number of messages and the size of each body.
 const BACKLOGS: [(u8, usize); 2] = [(100, 100_000), (30, 1_000_000)];
@@ -35,6 +35,38 @@ pub(crate) async fn backlog_arrives_without_a_pause(f: &Fixture) -> Verdict {
     f.disconnect_and_expect(&client, []).await
 }
 
+pub(crate) async fn flush_causes_no_overflow(f: &Fixture) -> Verdict {
+    let (count, len) = (200, 10_000);
+    let client = f.direct_client().await;
+    fill(&client, &f.queue, count, len).await?;
+    let backlog = client.subscribe(&f.queue).capacity(8).max_parked_len(512 << 10);
+    let mut backlog = backlog.await.unwrap();
+    for number in 0..count {
+        let message = f.next(&mut backlog).await?;
+        ensure(message.body() == &body(number, len), "wrong message", number)?;
+        client.send(&f.results).no_receipt().await.unwrap();
+        client.flush().await.unwrap();
+        sleep(Duration::from_millis(1)).await;
+    }
+    ensure_one_session(&client)?;
+    f.disconnect_and_expect(&client, []).await
+}
+
+pub(crate) async fn full_subscription_becomes_active(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    let mut full = client.subscribe(&f.queue).capacity(1).await.unwrap();
+    fill(&client, &f.queue, 3, 1).await?;
+    f.next(&mut full).await?;
+    sleep(f.shorten(QUIET)).await;
+    f.cut(&client).await;
+    let restored = timeout(MAX_PAUSE, async {
+        while full.status() != SubscriptionStatus::Active {
+            sleep(Duration::from_millis(10)).await;
+        }
+    });
+    ensure(restored.await.is_ok(), "the subscription is not active", full.status())
+}
+
 async fn fill(client: &Client, queue: &str, count: u8, len: usize) -> Verdict {
     for number in 0..count {
         let send = client.send(queue).body(body(number, len));
@@ -46,5 +78,5 @@ async fn fill(client: &Client, queue: &str, count: u8, len: usize) -> Verdict {
 
 /// Returns ASCII, which every transport carries.
 fn body(number: u8, len: usize) -> Vec<u8> {
-    vec![number + 1; len]
+    vec![number % 127 + 1; len]
 }

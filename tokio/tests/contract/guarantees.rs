@@ -106,6 +106,11 @@ guarantees! {
     backlog::backlog_arrives_without_a_pause:
         "A backlog of 100 × 100 kB or 30 × 1 MB arrives without a pause",
         Spring | Relay => Skip(SMALL_FRAMES);
+    backlog::flush_causes_no_overflow: "A `flush` before each job causes no `Overflow`",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED);
+    backlog::full_subscription_becomes_active:
+        "A subscription with a full buffer becomes `Active` after a reconnect",
+        Spring => Skip(NO_RECEIPTS);
     #[ignore = "takes 45 s"]
     subscribing::slow_job_keeps_session: "With `prefetch`, a 45 s job keeps the session",
         Spring => Skip(NO_QUEUES);

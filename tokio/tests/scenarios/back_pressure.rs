@@ -1,7 +1,7 @@
 //! A full subscription pauses reading from the socket, but does not block other calls.
 
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, Overflow, SendError};
+use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, Overflow, SendError, SubscriptionStatus};
 use tokio::time::sleep;
 
 use crate::logs::warnings;
@@ -172,6 +172,72 @@ async fn pending_resubscribe_does_not_overflow_another_subscription_or_delay_flu
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
     run_until_idle().await;
+    assert_eq!(full.end_reason(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscription_becomes_active_although_its_buffer_is_full() {
+    for unread in [63, 64, 500] {
+        let broker = Broker::strict();
+        let client = broker.config().connect().await.unwrap();
+        let updates = client.subscribe("/topic/prices").await.unwrap();
+        (0..unread).for_each(|_| broker.put("/topic/prices", "1"));
+        run_until_idle().await;
+        broker.cut();
+        sleep(secs(1)).await;
+        assert_eq!((updates.status(), client.state().sessions), (SubscriptionStatus::Active, 2));
+
+        // Reading pauses at the capacity again.
+        (0..10).for_each(|_| broker.put("/topic/prices", "2"));
+        run_until_idle().await;
+        let messages = client.stats().await.unwrap().frames_received - 2;
+        assert_eq!(messages, u64::from(unread == 63));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn resubscribe_waits_for_the_reader_above_half_of_the_limit() {
+    // Twenty messages of over 3 kB precede the second receipt.
+    for (limit, fits) in [(200_000, true), (80_000, false), (20_000, false), (0, false)] {
+        let (client, mut peer, mut connection) = start(config()).await;
+        let full = client.subscribe("/a").capacity(1).max_parked_len(limit);
+        let mut full = connection.confirm_subscribe(full).await;
+        let other = connection.confirm_subscribe(client.subscribe("/b")).await;
+        drop(connection);
+        let mut connection = peer.accept().await;
+        let _broker = tokio::spawn(async move {
+            connection.confirm().await;
+            for number in 0..20 {
+                connection.deliver("1", &job(number)).await;
+            }
+            connection.confirm().await;
+            connection
+        });
+        sleep(secs(3600)).await;
+        assert_eq!(other.status() == SubscriptionStatus::Active, fits, "{limit}");
+        for number in 0..20 {
+            assert_eq!(within_a_second(full.next()).await.unwrap().body(), &job(number));
+        }
+        run_until_idle().await;
+        assert_eq!((other.status(), full.end_reason()), (SubscriptionStatus::Active, None));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn resubscribe_does_not_overflow_a_subscription_whose_pause_has_timed_out() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    let full = client.subscribe("/a").capacity(1).max_parked_len(0);
+    let full = connection.confirm_subscribe(full).await;
+    let mut other = connection.confirm_subscribe(client.subscribe("/b")).await;
+    for id in ["1", "1", "2"] {
+        connection.deliver(id, "job").await;
+    }
+    other.next().await.unwrap();
+    drop(connection);
+    let mut connection = peer.accept().await;
+    connection.confirm().await;
+    connection.deliver("1", "job").await;
+    sleep(secs(60)).await;
     assert_eq!(full.end_reason(), None);
 }
 

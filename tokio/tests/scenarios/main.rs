@@ -7,6 +7,7 @@ mod back_pressure;
 mod batching;
 mod connecting;
 mod errors;
+mod flushing;
 mod forwarding;
 mod held_acks;
 mod logging_in;

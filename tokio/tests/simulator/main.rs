@@ -8,6 +8,7 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+mod backlog;
 mod memory;
 mod network;
 mod user;
@@ -113,6 +114,7 @@ fn simulate(seed: u64) -> Outcome {
     let error = run.network.state().protocol_error.take();
     run.violations.check(error.is_none(), "the broker accepts every frame", error);
     let bodies = runtime.block_on(run.check_messages());
+    runtime.block_on(backlog::read_backlog(run.rng.fork(), run.violations.clone()));
     let violations = run.violations.0.lock().unwrap().clone();
     Outcome { violations, bodies, connections: run.network.state().connections }
 }

@@ -1,5 +1,6 @@
 //! The network between client and broker. It can delay, stall, go half-open and be cut.
 
+use core::ops::Range;
 use core::time::Duration;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -22,6 +23,8 @@ pub(crate) struct State {
     rng: Rng,
     /// As with RabbitMQ, no ERROR has a `receipt-id`.
     hides_receipt_ids: bool,
+    /// A connection buffers 2 to the power of one of these numbers of bytes.
+    pub(crate) buffer_bits: Range<u8>,
     pub(crate) is_down: bool,
     /// Each connection is cut after CONNECTED.
     pub(crate) is_flapping: bool,
@@ -41,6 +44,7 @@ impl Network {
         let state = State {
             hides_receipt_ids: rng.bool(),
             rng,
+            buffer_bits: 5..24,
             is_down: false,
             is_flapping: false,
             stalled_until: Instant::now(),
@@ -73,7 +77,8 @@ impl Network {
         state.connections += 1;
         state.drops_bytes = [false; 2];
         state.open_transactions = 0;
-        let (client_end, relay_end) = tokio::io::duplex(1 << state.rng.u8(5..24));
+        let bits = state.buffer_bits.clone();
+        let (client_end, relay_end) = tokio::io::duplex(1 << state.rng.u8(bits));
         let (from_client, to_client) = tokio::io::split(relay_end);
         let (from_broker, to_broker) = tokio::io::split(self.broker.open());
         let network = self.clone();

@@ -93,9 +93,17 @@ impl Ledger {
         ledger
     }
 
-    /// Returns whether every call of the application has its result.
-    pub(super) fn is_idle(&self) -> bool {
-        self.entries.len() == self.resubscribes
+    /// Returns whether a call of the application other than a flush has no result yet.
+    pub(super) fn has_calls(&self) -> bool {
+        self.entries.len() > self.resubscribes + self.flushes
+    }
+
+    pub(super) fn has_flushes(&self) -> bool {
+        self.flushes > 0
+    }
+
+    pub(super) fn has_resubscribes(&self) -> bool {
+        self.resubscribes > 0
     }
 
     pub(super) fn contains(&self, key: Key) -> bool {

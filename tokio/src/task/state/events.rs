@@ -8,22 +8,40 @@ use tracing::debug;
 
 use super::{ClientState, FirstReceipt, Live, Progress, SHRINK_DELAY, TransportState};
 use crate::task::call::{Call, Operation};
-use crate::task::message_queue::{Reading, ReceivedMessage};
+use crate::task::message_queue::{Reading, ReceivedMessage, Waiter};
 use crate::task::replies::REPLY_QUEUE;
 use crate::task::trace;
 
 impl ClientState {
-    /// Takes events until there are none, or until a message queue is full and no call waits for
-    /// the broker.
+    /// Decides whether to take the next frame. The table in `message_queue` summarizes the rules.
+    fn decide_reading(&mut self, now: Instant) -> Reading {
+        let is_open = self.live.is_some() && self.transport != TransportState::Ending;
+        if !is_open || self.has_waiting_call() {
+            return Reading::On;
+        }
+        let waiter = if self.signals.has_waiting_reader() {
+            Waiter::Reader
+        } else if self.ledger.has_resubscribes() {
+            // The reader of a full queue may be waiting for the status `Active`.
+            Waiter::Resubscribe
+        } else {
+            Waiter::Nobody
+        };
+        self.subscriptions.reading(waiter, now)
+    }
+
+    /// Returns whether a call of the application may need the broker's next frames to be read.
+    fn has_waiting_call(&self) -> bool {
+        // A flush expects no frame, but a broker may stop reading until it can write.
+        let is_flush_blocked =
+            self.ledger.has_flushes() && self.transport == TransportState::Blocked;
+        self.ledger.has_calls() || is_flush_blocked || !self.replies.is_empty() || self.is_leaving()
+    }
+
+    /// Takes events until there are none, or until reading pauses.
     pub(super) fn take_events(&mut self, now: Instant) {
         while self.close_reason.is_none() {
-            let is_idle = self.ledger.is_idle() && self.replies.is_empty() && !self.is_leaving();
-            let is_open = self.live.is_some() && self.transport != TransportState::Ending;
-            self.reading = if is_idle && is_open {
-                self.subscriptions.reading(self.signals.has_waiting_reader(), now)
-            } else {
-                Reading::On
-            };
+            self.reading = self.decide_reading(now);
             if self.reading != Reading::On {
                 return;
             }
@@ -41,7 +59,7 @@ impl ClientState {
                     self.peer.identify(connected.as_frame(), protocol);
                     self.connected(&connected, now);
                 }
-                Some(Event::Message(message)) => self.deliver(message, is_idle),
+                Some(Event::Message(message)) => self.deliver(message),
                 Some(Event::Receipt(receipt)) => {
                     self.first_receipt = FirstReceipt::Arrived;
                     if let Some(live) = &mut self.live {
@@ -126,7 +144,9 @@ impl ClientState {
         self.subscriptions.ready_readers.clear();
     }
 
-    fn deliver(&mut self, message: Message, is_idle: bool) {
+    fn deliver(&mut self, message: Message) {
+        // The message may complete a `subscribe`, so this is checked first.
+        let is_idle = !self.has_waiting_call();
         if let Some(live) = &mut self.live {
             live.progress = live.progress.max(Progress::Delivery);
         }
