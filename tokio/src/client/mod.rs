@@ -154,7 +154,7 @@ impl Client {
     /// # }
     /// ```
     pub fn subscribe(&self, destination: impl Into<String>) -> Subscribe<'_> {
-        self.losses.arm(&self.shared.signals);
+        self.losses.arm_with_clones(&self.shared.signals);
         Subscribe::new(&self.shared, destination.into())
     }
 
@@ -179,7 +179,7 @@ impl Client {
     /// [`Error::Closed`] if the client has disconnected, and [`Error::TimedOut`] if BEGIN cannot be
     /// queued within the [`receipt_timeout`](Config::receipt_timeout).
     pub async fn begin(&self) -> Result<Transaction, Error> {
-        self.losses.arm(&self.shared.signals);
+        self.losses.arm_with_clones(&self.shared.signals);
         let claim = Claim::new(&self.shared);
         self.shared.call::<Error>(Operation::Begin { transaction: claim.key }).await?;
         Ok(Transaction::new(claim))
@@ -194,12 +194,21 @@ impl Client {
     /// earlier, so that many frames share a write. The tail of such a *burst* is written as soon as
     /// the connection task runs. Call `flush` if you are about to block its thread.
     ///
+    /// A [full subscription](crate::guide#slow-readers) stays paused, unless an earlier call waits
+    /// for the broker or the connection does not accept the frames at once.
+    ///
     /// # Errors
     ///
     /// [`Error::ConnectionLost`] if a session ended before it had written an acknowledgement or a
-    /// message without a receipt. The next `flush` reports this. So does, once, each clone of the
-    /// client that may be affected because it had sent without a receipt, subscribed or begun a
-    /// transaction. Give each task its own clone, and flush the one that it uses.
+    /// message without a receipt. The first `flush` after the loss reports it, on any clone. So
+    /// does, once, each clone that before the loss:
+    ///
+    /// * had sent without a receipt, subscribed or begun a transaction, or
+    /// * was made, directly or not, from one that had already subscribed or begun a transaction.
+    ///
+    /// Other clones return `Ok`, even if their task has acknowledged or replied to a message. So
+    /// give each task its own clone, made after `subscribe`, and flush that one. A
+    /// [`start`](Send::start) that asks for a receipt is reported only by its [`Receipt`].
     ///
     /// Also [`Error::TimedOut`] and [`Error::Closed`].
     pub async fn flush(&self) -> Result<(), Error> {
@@ -268,7 +277,8 @@ impl Client {
 
 impl Clone for Client {
     fn clone(&self) -> Self {
-        Self::new(Arc::clone(&self.shared))
+        let losses = self.losses.for_clone(&self.shared.signals);
+        Self { shared: Arc::clone(&self.shared), losses }
     }
 }
 

@@ -78,7 +78,7 @@ pub(crate) enum Operation {
         transaction: Key,
     },
     Flush {
-        /// How many of the sessions that lost unwritten frames were already reported to the caller.
+        /// How many [losses](super::signals::Signals::losses) need not be reported to the caller.
         known_losses: u64,
         /// The stream offset up to which the session's output must be written. Set once all earlier
         /// calls have ended.

@@ -22,9 +22,9 @@ pub(crate) struct Signals {
     waiting_readers: AtomicUsize,
     /// The keys of dropped subscriptions whose last acknowledgement no longer delays UNSUBSCRIBE.
     settled: Mutex<Vec<u64>>,
-    /// How many sessions have ended with unwritten frames whose calls had returned `Ok`.
+    /// How often the end of a session has discarded frames without their callers getting an error.
     pub(crate) losses: AtomicU64,
-    /// How many sessions with lost frames `flush` has reported to any clone of the client.
+    /// How many of these losses `flush` has reported to any clone of the client.
     reported_losses: AtomicU64,
     /// Whether the application has called `disconnect`, after which no acknowledgement is accepted.
     is_leaving: AtomicBool,
@@ -137,32 +137,50 @@ impl HandOver {
     }
 }
 
-/// Tracks which [sessions with lost frames](Signals::losses) `flush` has to report to one clone of
-/// the client.
-pub(crate) struct LossCursor(AtomicU64);
+/// Tracks which [losses](Signals::losses) `flush` has to report to one clone of the client.
+pub(crate) struct LossCursor {
+    /// How many losses this clone need not report, or [`NEVER`] until it is armed.
+    known: AtomicU64,
+    arms_clones: AtomicBool,
+}
 
 impl LossCursor {
     pub(crate) fn new() -> Self {
-        Self(AtomicU64::new(NEVER))
+        Self { known: AtomicU64::new(NEVER), arms_clones: AtomicBool::new(false) }
+    }
+
+    /// Returns the cursor for a new clone. If it is armed, it starts at the present.
+    pub(crate) fn for_clone(&self, signals: &Signals) -> Self {
+        let cursor = Self::new();
+        if self.arms_clones.load(Relaxed) {
+            cursor.arm_with_clones(signals);
+        }
+        cursor
     }
 
     /// Records that this clone of the client may queue frames without a receipt, so that its
     /// `flush` reports frames lost from now on.
     pub(crate) fn arm(&self, signals: &Signals) {
-        if self.0.load(Relaxed) == NEVER {
-            self.0.fetch_min(signals.losses.load(Relaxed), Relaxed);
+        if self.known.load(Relaxed) == NEVER {
+            self.known.fetch_min(signals.losses.load(Relaxed), Relaxed);
         }
     }
 
-    /// Returns how many sessions with lost frames this clone need not report. One that no clone has
-    /// reported yet always has to be.
+    /// Also arms the later clones of this one, whose tasks may get its messages or transactions.
+    pub(crate) fn arm_with_clones(&self, signals: &Signals) {
+        self.arm(signals);
+        self.arms_clones.store(true, Relaxed);
+    }
+
+    /// Returns how many losses this clone need not report. One that no clone has reported yet always
+    /// has to be.
     pub(crate) fn known(&self, signals: &Signals) -> u64 {
-        self.0.load(Relaxed).min(signals.reported_losses.load(Relaxed))
+        self.known.load(Relaxed).min(signals.reported_losses.load(Relaxed))
     }
 
     pub(crate) fn reported(&self, signals: &Signals) {
         let losses = signals.losses.load(Relaxed);
-        self.0.fetch_max(losses, Relaxed);
+        self.known.fetch_max(losses, Relaxed);
         signals.reported_losses.fetch_max(losses, Relaxed);
     }
 }

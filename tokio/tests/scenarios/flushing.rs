@@ -1,9 +1,18 @@
-//! When `flush` makes the client read.
+//! When `flush` makes the client read, and which losses it reports to which clone.
 
+use futures_util::FutureExt;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::AckMode;
+use stomp_tokio::{AckMode, Client, Error};
+use tokio::time::sleep;
 
-use crate::peer::{assert_pending, config, run_until_idle, start, within_a_second};
+use crate::peer::{assert_pending, config, run_until_idle, secs, start, within_a_second};
+
+const LOST: Result<(), Error> = Err(Error::ConnectionLost);
+
+/// Flushes twice, because a loss is reported only once.
+async fn flush_twice(client: &Client) -> [Result<(), Error>; 2] {
+    [within_a_second(client.flush()).await, within_a_second(client.flush()).await]
+}
 
 #[tokio::test(start_paused = true)]
 async fn reader_that_flushes_before_each_job_does_not_overflow() {
@@ -63,4 +72,83 @@ async fn flush_reads_the_receipt_of_an_earlier_call_after_a_full_subscription() 
     connection.deliver("1", "b").await;
     assert_pending(client.flush()).await;
     tokio::join!(within_a_second(client.flush()), connection.confirm()).0.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn clone_of_a_subscriber_reports_the_losses_since_it_was_made() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let earlier = client.clone();
+    let mut requests = connection.confirm_subscribe(client.subscribe("/a")).await;
+    let worker = client.clone();
+    let nested = worker.clone();
+    connection
+        .write("MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\nreply-to:/b\n\n\0")
+        .await;
+    let request = requests.next().await.unwrap();
+    request.reply().unwrap().body(vec![b'x'; 10_000]).no_receipt().await.unwrap();
+    drop(connection);
+    run_until_idle().await;
+
+    assert_eq!(flush_twice(&worker).await, [LOST, Ok(())]);
+    assert_eq!(flush_twice(&nested).await, [LOST, Ok(())]);
+    assert_eq!(earlier.flush().await, Ok(()));
+    // The subscriber has yet to report the loss, but its new clone does not inherit that.
+    assert_eq!(client.clone().flush().await, Ok(()));
+    assert_eq!(flush_twice(&client).await, [LOST, Ok(())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn clone_inherits_the_losses_of_a_transaction_but_not_of_a_send() {
+    let (client, _peer, connection) = start(config()).await;
+    client.send("/a").no_receipt().await.unwrap();
+    let after_send = client.clone();
+    let transaction = client.begin().await.unwrap();
+    let after_begin = client.clone();
+    transaction.send("/a").body(vec![b'x'; 10_000]).await.unwrap();
+    drop(connection);
+    run_until_idle().await;
+    assert_eq!(client.flush().await, LOST);
+    assert_eq!([after_send.flush().await, after_begin.flush().await], [Ok(()), LOST]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn flush_reports_a_waiting_ack_unless_its_own_call_does() {
+    for ack in ["on take", "cancelled", "awaited", "none"] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let jobs = client.subscribe("/a").ack_mode(AckMode::ClientIndividual);
+        let jobs = if ack == "on take" { jobs.ack_on_take() } else { jobs };
+        let mut jobs = connection.confirm_subscribe(jobs).await;
+        connection.deliver("1", "job").await;
+        // A message that can expire waits while the connection is blocked, and so do later calls.
+        drop(client.send("/b").body(vec![b'x'; 10_000]).start().await);
+        let sender = client.clone();
+        tokio::spawn(async move { sender.send("/b").expires(secs(2)).await });
+        run_until_idle().await;
+
+        let job = jobs.next().await.unwrap();
+        match ack {
+            "cancelled" => assert!(job.ack().now_or_never().is_none()),
+            "awaited" => drop(tokio::spawn(async move { assert_eq!(job.ack().await, LOST) })),
+            _ => {}
+        }
+        run_until_idle().await;
+        drop(connection);
+        sleep(secs(3)).await;
+        let expected = if matches!(ack, "on take" | "cancelled") { LOST } else { Ok(()) };
+        assert_eq!(flush_twice(&client).await, [expected, Ok(())], "{ack}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn flush_reports_an_ack_that_reaches_the_task_after_its_session_has_ended() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let jobs = client.subscribe("/a").ack_mode(AckMode::ClientIndividual);
+    let mut jobs = connection.confirm_subscribe(jobs).await;
+    connection.deliver("1", "job").await;
+    let job = jobs.next().await.unwrap();
+    drop(connection);
+    run_until_idle().await;
+    assert_eq!((job.ack().await, client.flush().await), (LOST, Ok(())));
+    assert!(job.ack().now_or_never().is_none());
+    assert_eq!(flush_twice(&client).await, [LOST, Ok(())]);
 }

@@ -1,5 +1,6 @@
 //! Executes the application's instructions, and gives each call its result.
 
+use core::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 
 use stomp_proto::client::ReceiptId;
@@ -304,6 +305,7 @@ impl ClientState {
 
     /// Applies the result of a call to its subscription or request.
     pub(super) fn conclude(&mut self, call: Call, result: Result<(), CallError>) -> CallAnswer {
+        let is_awaited = call.is_awaited();
         let Call { key, operation, reply, .. } = call;
         let mut started = None;
         match operation {
@@ -331,6 +333,11 @@ impl ClientState {
                 self.ledger.remove(subscription);
                 self.resubscribes.forget(subscription);
                 self.subscriptions.end(subscription, EndReason::Drained);
+            }
+            // Nobody gets the result of this call, so `flush` has to report that it was discarded.
+            Operation::Settle(settlement) if !is_awaited && !settlement.has_receipt => {
+                let is_lost = matches!(result, Err(CallError::Lost { .. }));
+                self.signals.losses.fetch_add(is_lost.into(), Relaxed);
             }
             _ => {}
         }
