@@ -18,6 +18,7 @@ from harness.quiet import check_quiet
 from harness.stories import attack, tell_stories
 from harness.table import table
 from harness.tls import check_tls
+from harness.worker import check_worker
 from peers import install
 from peers.activemq import activemq
 from peers.broker import broker, build
@@ -32,7 +33,7 @@ TIMEOUT = 60
 PLAYERS = 3
 
 # What a run checks in addition to the clients.
-QUICK_PARTS = ("broker", "tls", "commands", "contract", "recipes")
+QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes")
 PARTS = (*QUICK_PARTS, "chat", "quiet", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
@@ -110,6 +111,9 @@ class Run:
             ]
             self._play_all(CLIENTS, ours, FEATURES, self.results)
             self._play_all(OWN, theirs, OWN_FEATURES, self.own_results)
+            if self._includes("worker"):
+                for server in ours:
+                    check_worker(server)
             if self._includes("contract") or self._includes("recipes"):
                 urls = start(contract.servers(folder, ports, rabbit, classic.tcp, ours[1].tcp))
                 if self._includes("contract"):
