@@ -23,7 +23,8 @@ pub enum Event {
     Connected(Connected),
     /// The broker delivered a message.
     Message(Message),
-    /// The broker has processed the request that asked for this receipt.
+    /// The broker has processed the request that asked for this receipt. In a transaction, keep the
+    /// request until COMMIT is confirmed.
     ///
     /// [`Client::receipt_headers`](super::Client::receipt_headers) returns any further headers of
     /// the RECEIPT.
@@ -166,6 +167,8 @@ impl Message {
     /// Returns `None` if the subscription has ended or never existed. Brokers deliver replies on
     /// temporary queues without a SUBSCRIBE, for example. Receiving such a message costs a linear
     /// search, bounded by [`max_subscriptions`](crate::Limits::max_subscriptions).
+    ///
+    /// A 1.0 message without `subscription` is matched by its destination, which can also give `None`.
     #[must_use]
     pub fn subscription(&self) -> Option<SubscriptionHandle> {
         self.meta.subscription

@@ -21,7 +21,7 @@ pub struct Unconfirmed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Sent {
     /// No byte of the request has left the outbox. Once the session has ended, you can resend it
-    /// without risking a duplicate.
+    /// without a duplicate, except a SUBSCRIBE, which [`reconnect`](super::Client::reconnect) repeats.
     NotWritten,
     /// At least one byte of the request has left the outbox, so the broker may have received it.
     Written,

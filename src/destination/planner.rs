@@ -19,10 +19,11 @@ use crate::frame::{AckMode, Command, Headers, SharedStr};
 ///
 /// The planner tracks queues and subscriptions, and assumes that every plan succeeds. RabbitMQ
 /// closes the connection when an action fails; do the same, and drop the planner with its session.
-/// To keep the session instead, call [`Planner::forget`] for the subscription whose plan failed.
+/// To keep the session after a failed SUBSCRIBE, call [`Planner::cancelled`] if its
+/// [`Action::Declare`] failed, and [`Planner::forget`] otherwise.
 ///
-/// A refused frame changes nothing. In particular, a duplicate subscription id is detected before
-/// the queue is declared, so no orphaned queue is left. RabbitMQ 4.3.5 detects it afterwards.
+/// A refused frame changes nothing. So a duplicate subscription id leaves no orphaned queue, unlike
+/// on RabbitMQ 4.3.5.
 ///
 /// ```
 /// use stomp_proto::destination::{Action, Planner, PlannerConfig};
@@ -182,8 +183,8 @@ impl Planner {
         Some(PlanError::Cancelled(tag))
     }
 
-    /// Removes and returns a subscription that ended without an UNSUBSCRIBE, for example because
-    /// its plan failed. Returns `None` if the tag is unknown.
+    /// Removes and returns a subscription that ended without an UNSUBSCRIBE, or `None` if the tag is
+    /// unknown. Its queue can still count as declared, unlike after [`Planner::cancelled`].
     pub fn forget(&mut self, tag: &str) -> Option<Subscription> {
         let subscription = self.subscriptions.remove(tag)?;
         let queue = &*subscription.queue;

@@ -7,7 +7,8 @@
 //! `stomp_tokio::Driver`, and for threads use [`blocking::Driver`](crate::blocking::Driver). Both
 //! are built on this module.
 //!
-//! The driver follows all the [rules for drivers](crate::Io#rules-for-drivers).
+//! The driver follows the [rules for drivers](crate::Io#rules-for-drivers), but you set the socket's
+//! options.
 //!
 //! # Back-pressure
 //!
@@ -18,9 +19,9 @@
 //! that is less. The rest of the outbox stays free for responses such as ACKs. Those that you queue
 //! while work waits do not count towards the 64 KiB.
 //!
-//! **If the peer stops reading, the driver still takes work after 5 s**, so that you can disconnect.
-//! It then fills the outbox up to `max_outbox_len`, until the peer reads again. While the transport is
-//! flushing a large frame, the driver waits 5 s for each 64 KiB of it, and at most 60 s.
+//! **If the peer stops reading, work resumes after 5 s, but only until the outbox is full.** Giving up
+//! then needs [a timeout of your own](crate::guide::threads). While a large frame is being flushed, the
+//! driver waits 5 s for each 64 KiB of it, and at most 60 s.
 //!
 //! **A source that cannot be slowed down needs the outbox as a buffer.** Passed as work, a broadcast
 //! channel would overflow during a burst, although the peer keeps reading. Receive from it in another
@@ -43,7 +44,8 @@
 //! **To slow the peer down**, pause events with [`Driver::poll_activity`] or the other drivers'
 //! `next_activity`. Writing, heart-beats and work continue. Reading continues until the inbox
 //! exceeds [`max_inbox_len`](crate::Limits::max_inbox_len), and the peer's heart-beats are checked
-//! only until then. [`Activity::Ending`] reports a connection that ends meanwhile.
+//! only until then. [`Activity::Ending`] reports a connection that ends meanwhile. On RabbitMQ, a pause
+//! [needs ACKs and a prefetch](crate::guide::pitfalls#a-slow-handler-gets-handled-messages-again).
 //!
 //! **A client is silent after DISCONNECT.** A paused server has not seen that frame yet, and so
 //! reports [`PeerSilent`](crate::CloseReason::PeerSilent). Do not drop the driver then, or the last
@@ -138,8 +140,8 @@ impl<S: Session, T: Transport> Driver<S, T> {
     /// [`poll_event`](Self::poll_event).
     ///
     /// Polling for events also writes, so this is only needed before you stop polling for a while.
-    /// No events are consumed. If the peer does not read until its own output is read, a large
-    /// flush can therefore wait indefinitely.
+    /// No events are consumed, so the inbox can fill. A flush can then wait indefinitely for a peer
+    /// that is blocked or frozen.
     ///
     /// Success does not mean that the peer has read the frames, and dropping the connection can
     /// still lose them. A client should [`disconnect`](crate::Client::disconnect) and wait for
@@ -149,7 +151,7 @@ impl<S: Session, T: Transport> Driver<S, T> {
     ///
     /// * [`BrokenPipe`](io::ErrorKind::BrokenPipe) if the transport has failed, with the cause in
     ///   [`error`](Self::error), or if the session has ended and discarded unwritten output.
-    /// * [`TimedOut`](io::ErrorKind::TimedOut) if the peer missed a deadline.
+    /// * [`TimedOut`](io::ErrorKind::TimedOut) if a timeout has expired.
     pub fn poll_flush(&mut self, cx: &mut Context<'_>, now: S::Instant) -> Poll<io::Result<()>> {
         self.schedule.poll_flush(cx, &mut self.session, &mut self.link, now)
     }

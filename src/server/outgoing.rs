@@ -112,8 +112,7 @@ impl<I: Instant, T> Server<I, T> {
     ///
     /// The ERROR has a `receipt-id` if the request asked for a receipt. The connection then closes
     /// in every STOMP version, and [`Event::Closed`](super::Event::Closed) reports
-    /// [`CloseReason::Failed`] with the `message`. That text ends up in logs, so never include
-    /// credentials.
+    /// [`CloseReason::Failed`] with the `message`.
     ///
     /// Does nothing if the session has ended or the responder belongs to another session.
     pub fn fail(&mut self, responder: impl Into<Option<Responder>>, response: &ErrorResponse) {
@@ -176,6 +175,10 @@ impl<I: Instant, T> Server<I, T> {
     /// returned immediately. Otherwise the session keeps it until the delivery is settled or the
     /// session ends.
     ///
+    /// A full outbox blocks the client's requests, so after a write, poll events before you deliver
+    /// again. If too many messages are unacknowledged, only polling events frees capacity, so do not
+    /// pause them for that.
+    ///
     /// The default ids are [not unique across sessions](Delivery#message-ids).
     ///
     /// # Errors
@@ -183,8 +186,7 @@ impl<I: Instant, T> Server<I, T> {
     /// Every error contains `value`.
     ///
     /// * [`RequestError::NotConnected`]: the client has not been accepted yet.
-    /// * [`RequestError::Ended`]: the client has disconnected or closed its stream, the transport
-    ///   is lost, or the session has ended.
+    /// * [`RequestError::Ended`]: the session has ended, or is about to.
     /// * [`RequestError::Full`]: the outbox is full, or too many messages are unacknowledged.
     /// * [`UsageError::UnknownSubscription`]: the subscription has ended or is not confirmed yet.
     /// * [`UsageError::Stale`]: the subscription belongs to another session.

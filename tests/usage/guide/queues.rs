@@ -1,11 +1,14 @@
 //! The guide's broker loses no message and keeps no subscriber, however a client's connection ends.
 
+use stomp_proto::Limits;
+
 include!("../../../examples/programs/src/guide/queues.rs");
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\npasscode:hush\n\n\0";
 const SEND: &str = "SEND\ndestination:/queue/a\n\nhi\0";
 const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\n\n\0";
 const DISCONNECT: &str = "DISCONNECT\nreceipt:d\n\n\0";
+const BACKLOG: usize = 200;
 
 /// What the client sends before its connection ends, and how many messages must be queued afterwards.
 const CASES: [(&[&str], usize); 8] = [
@@ -89,8 +92,7 @@ fn session_finishes_when_its_client_neither_reads_nor_closes() {
 fn messages_wait_when_their_consumer_never_reads() {
     const COUNT: usize = 100;
     let now = Duration::ZERO;
-    let config = ServerConfig::new()
-        .limits(stomp_proto::Limits { max_outbox_len: 1000, ..stomp_proto::Limits::SERVER });
+    let config = ServerConfig::new().limits(Limits { max_outbox_len: 1000, ..Limits::SERVER });
     let mut broker = Broker::default();
     broker.sessions.extend([Server::new(config, now), Server::new(ServerConfig::default(), now)]);
     broker.sessions[0].receive([CONNECT, SUBSCRIBE].concat().as_bytes());
@@ -110,6 +112,56 @@ fn messages_wait_when_their_consumer_never_reads() {
         written.split_terminator('\0').map(|frame| frame.rsplit('\n').next()).collect();
     let numbers: Vec<_> = (0..COUNT).map(|number| number.to_string()).collect();
     assert_eq!(bodies, numbers.iter().map(|number| Some(&**number)).collect::<Vec<_>>());
+}
+
+/// Both the consumer's own turns and those of a producer refill its outbox.
+#[test]
+fn request_is_answered_while_a_backlog_refills_the_outbox() {
+    for request in ["UNSUBSCRIBE\nid:0\nreceipt:d\n\n\0", DISCONNECT] {
+        let now = Duration::ZERO;
+        let mut broker = with_backlog(Limits { max_outbox_len: 1000, ..Limits::SERVER });
+        let mut written = broker.turn(0, now, "SUBSCRIBE\nid:0\ndestination:/queue/a\n\n\0");
+        for bytes in [request, ""] {
+            broker.turn(1, now, SEND);
+            written += &broker.turn(0, now, bytes);
+        }
+        assert!(written.ends_with("RECEIPT\nreceipt-id:d\n\n\0"), "{request:?} is starved");
+        let delivered = written.matches("MESSAGE\n").count();
+        assert!(delivered < BACKLOG / 2, "{delivered}");
+        assert_waiting(&broker, BACKLOG + 2 - delivered, &[request]);
+    }
+}
+
+#[test]
+fn backlog_is_delivered_after_writes_and_acks_free_capacity() {
+    for limits in [
+        Limits { max_outbox_len: 1000, ..Limits::SERVER },
+        Limits { max_unacknowledged: 10, ..Limits::SERVER },
+    ] {
+        let mut broker = with_backlog(limits);
+        let mut requests = SUBSCRIBE.to_owned();
+        let mut delivered = 0;
+        for _ in 0..BACKLOG {
+            let written = broker.turn(0, Duration::ZERO, &requests);
+            let ids = written.lines().filter_map(|line| line.strip_prefix("ack:"));
+            let acks: Vec<_> = ids.map(|id| format!("ACK\nid:{id}\n\n\0")).collect();
+            delivered += acks.len();
+            requests = acks.concat();
+        }
+        assert_eq!((delivered, broker.sessions[0].unacknowledged()), (BACKLOG, 0));
+    }
+}
+
+/// Connects a consumer with these limits, and a producer that has filled the queue.
+fn with_backlog(limits: Limits) -> Broker {
+    let now = Duration::ZERO;
+    let mut broker = Broker::default();
+    broker.sessions.push(Server::new(ServerConfig::new().limits(limits), now));
+    broker.sessions.push(Server::new(ServerConfig::new(), now));
+    broker.turn(0, now, CONNECT);
+    broker.turn(1, now, CONNECT);
+    broker.turn(1, now, &SEND.repeat(BACKLOG));
+    broker
 }
 
 fn after_receiving(sent: &[&str]) -> Broker {
@@ -132,9 +184,7 @@ fn act(broker: &mut Broker, now: Duration, reads: bool) {
         broker.turn(0, now, "");
         return;
     }
-    while let Some(event) = broker.sessions[0].poll_event(now) {
-        broker.handle(0, event);
-    }
+    broker.poll(0, now);
 }
 
 /// Drives the first session until it is finished, and returns the time.

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use stomp_proto::client::Sent;
 use stomp_proto::codec::{DecodeError, DecodeErrorKind};
 use stomp_proto::server::{self, ConnectResponse, Delivery, SubscriptionId};
 use stomp_proto::{HeartBeat, ProtocolError, Server, ServerConfig};
@@ -206,6 +207,62 @@ fn worker_ends_when_the_broker_never_reads() {
         assert!(is_over && worker.end.is_some(), "{sent:?}");
         assert_eq!(client.poll_io(now), Io::Finished, "{sent:?}");
     }
+}
+
+/// A broker that is killed can stop at any byte.
+#[test]
+fn worker_answers_a_truncated_order_after_a_reconnect() {
+    for len in 1..ORDER.len() {
+        let sent = [CONNECTED, ORDER.get(..len).unwrap()];
+        let (mut client, mut worker) = after_receiving(&sent);
+        client.handle_eof();
+        finish(&mut client, &mut worker, Duration::ZERO);
+        assert_eof(worker.end.take(), &sent);
+
+        reconnect(&mut client, &mut worker);
+        let mut reply = |bytes| turn(&mut client, &mut worker, Duration::ZERO, bytes).unwrap();
+        assert!(reply(ORDER).starts_with("SEND\n"), "{len}");
+        assert!(reply(ANSWERED).starts_with("ACK\nid:a7\n"), "{len}");
+    }
+}
+
+/// The last frame arrives before or with the loss. In the latter case its handler's requests fail.
+#[test]
+fn worker_has_one_subscription_after_a_reconnect() {
+    for sent in SENT {
+        for handled in [sent.len(), sent.len().saturating_sub(1)] {
+            let (mut client, mut worker) = after_receiving(&sent[..handled]);
+            client.receive(sent[handled..].concat().as_bytes());
+            client.handle_lost();
+            finish(&mut client, &mut worker, Duration::ZERO);
+            let written = reconnect(&mut client, &mut worker);
+            assert_eq!(
+                written.matches("SUBSCRIBE\n").count(),
+                1,
+                "{sent:?}, {handled}: {written:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn reconnect_repeats_a_subscribe_that_was_not_written() {
+    let (mut client, _) = new();
+    client.receive(CONNECTED.as_bytes());
+    assert!(matches!(client.poll_event(Duration::ZERO), Some(Event::Connected(_))));
+    let receipt = client.next_receipt();
+    let subscription = client.subscribe(&SubscribeRequest::new("/q").receipt(receipt)).unwrap();
+    let mut worker = Worker { subscription: Some(subscription), ..Worker::default() };
+    client.handle_lost();
+    finish(&mut client, &mut worker, Duration::ZERO);
+    assert_eq!(client.unconfirmed().next().unwrap().sent, Sent::NotWritten);
+    assert_eq!(reconnect(&mut client, &mut worker).matches("SUBSCRIBE\n").count(), 1);
+}
+
+/// Starts a new session, and returns what the client writes up to its response to CONNECTED.
+fn reconnect(client: &mut Client<Duration>, worker: &mut Worker) -> String {
+    client.reconnect(ClientConfig::new("broker.example"), Duration::ZERO).unwrap();
+    turn(client, worker, Duration::ZERO, CONNECTED).unwrap()
 }
 
 /// A worker whose broker has sent this.

@@ -106,8 +106,7 @@ impl Broker {
         }
     }
 
-    /// Consumers take turns. A consumer that refuses the message is skipped. If all refuse it, the message
-    /// waits: call this again after an outbox was written.
+    /// Consumers take turns. If all refuse the message, it waits.
     fn dispatch(&mut self, queue: &str) {
         let Some(queue) = self.queues.get_mut(queue) else { return };
         'messages: while let Some(mut message) = queue.waiting.pop_front() {
@@ -128,10 +127,20 @@ impl Broker {
     /// One turn of a connection: passes in bytes, handles the events, returns the bytes to write.
     fn turn(&mut self, who: usize, now: Duration, bytes: &str) -> String {
         self.sessions[who].receive(bytes.as_bytes());
+        self.poll(who, now);
+        let written = self.written(who);
+        // A full outbox blocks requests, so handle them before refilling it.
+        self.poll(who, now);
+        for queue in self.queues.keys().cloned().collect::<Vec<_>>() {
+            self.dispatch(&queue);
+        }
+        written
+    }
+
+    fn poll(&mut self, who: usize, now: Duration) {
         while let Some(event) = self.sessions[who].poll_event(now) {
             self.handle(who, event);
         }
-        self.written(who)
     }
 
     fn written(&mut self, who: usize) -> String {

@@ -25,8 +25,8 @@ impl Worker {
         now: Duration,
     ) -> Result<(), RequestError> {
         match event {
-            // From here on the client accepts requests.
-            Event::Connected(_) => {
+            // After `reconnect`, the client resubscribes by itself.
+            Event::Connected(_) if self.subscription.is_none() => {
                 let orders = SubscribeRequest::new("/queue/orders").ack_mode(AckMode::ClientIndividual);
                 self.subscription = Some(client.subscribe(&orders)?);
             }
@@ -44,13 +44,14 @@ impl Worker {
                 } else if client.unconfirmed().next().is_none() {
                     // Without UNSUBSCRIBE, a quorum queue can drop ACKs that it has confirmed.
                     // Disconnect in the same turn, so that no further order is answered.
-                    if let Some(subscription) = self.subscription.take() {
+                    if let Some(subscription) = self.subscription {
                         client.unsubscribe(subscription)?;
+                        self.subscription = None;
                     }
                     client.disconnect(now)?;
                 }
             }
-            Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
+            Event::Connected(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
             Event::Closed(reason) => self.end = Some(reason),
         }
         Ok(())

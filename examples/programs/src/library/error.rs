@@ -2,7 +2,8 @@
 
 use std::{fmt, io};
 
-use stomp_proto::{CloseReason, RequestError, UsageError};
+use stomp_proto::codec::{DecodeError, DecodeErrorKind};
+use stomp_proto::{CloseReason, ProtocolError, RequestError, UsageError};
 
 /// The reason a request was refused or the connection ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +49,11 @@ impl From<CloseReason> for Error {
                 let message = frame.header("message").unwrap_or_default().into_owned();
                 Self::Broker { message, receipt: None }
             }
+            // A broker that is killed can stop in the middle of a frame.
+            CloseReason::Protocol(ProtocolError::Decode(DecodeError {
+                kind: DecodeErrorKind::Truncated,
+                ..
+            })) => Self::Closed,
             CloseReason::Protocol(_) => Self::Protocol,
             CloseReason::TimedOut | CloseReason::PeerSilent => Self::TimedOut,
             _ => Self::Closed,

@@ -184,6 +184,14 @@ async fn disconnect_gets_no_receipt_if_the_broker_only_closes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn truncated_frame_is_reported_as_a_closed_connection() {
+    let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+    broker.0.write_all(b"MESSAGE\nsubscr").await.unwrap();
+    broker.0.shutdown().await.unwrap();
+    assert_eq!(expect_wake(connection.next()).await, Some(Err(Error::Closed)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn failed_handshake_is_reported_by_kind() {
     for (answer, expected) in [
         ("ERROR\nmessage:no\n\n\0", Error::Broker { message: "no".into(), receipt: None }),
