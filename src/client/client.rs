@@ -105,8 +105,8 @@ impl<I: Instant> Client<I> {
     /// Starts a new session for a new connection, and returns the old session's
     /// [unconfirmed](Client::unconfirmed) requests, which you may need to send again.
     ///
-    /// This clears the outbox and queues CONNECT. It works in any state, but usually follows
-    /// [`Event::Closed`].
+    /// This discards unwritten output and unpolled input, and queues CONNECT. It works in any state,
+    /// but usually follows [`Event::Closed`].
     ///
     /// Active subscriptions keep their handles and ids. The client resubscribes when CONNECTED
     /// arrives, before it returns [`Event::Connected`], and handles the receipts itself. A refusal
@@ -230,9 +230,8 @@ impl<I: Instant> Client<I> {
     /// [`CloseReason::Disconnected`](crate::CloseReason::Disconnected) alone does not prove that:
     /// it is also reported when the broker closes the connection instead of replying.
     ///
-    /// **Received does not mean accepted.** RabbitMQ confirms DISCONNECT even if it then refuses an
-    /// earlier SEND, and never reports that. [Wait for your receipts](crate::guide::client#disconnecting)
-    /// before you disconnect, and read [`Client::unconfirmed`] afterwards.
+    /// **Received does not mean accepted.** RabbitMQ can still refuse an earlier SEND silently, so
+    /// [wait for your receipts](crate::guide::client#disconnecting) before you disconnect.
     #[must_use]
     pub fn is_disconnect_confirmed(&self) -> bool {
         self.state.disconnect().is_some_and(|disconnect| disconnect.reply == Some(Reply::Receipt))

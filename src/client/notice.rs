@@ -46,7 +46,7 @@ pub enum Notice {
     /// another frame, [`Event::Closed`](super::Event::Closed) reports this ERROR as the reason.
     #[non_exhaustive]
     SubscriptionNotFound {
-        /// The first line of the ERROR's body, truncated to 200 bytes.
+        /// The first line of the ERROR's body, truncated to about 200 bytes.
         explanation: SharedStr,
     },
 }

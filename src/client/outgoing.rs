@@ -95,7 +95,8 @@ impl<I: Instant> Client<I> {
     /// Queues an UNSUBSCRIBE frame. Pass a [`SubscriptionHandle`], or an [`UnsubscribeRequest`] to
     /// add headers or a receipt.
     ///
-    /// Messages in flight still arrive, with a token but without a subscription.
+    /// Messages in flight still arrive, with a token but without a subscription, unless you
+    /// [reuse its id](SubscribeRequest::id).
     ///
     /// # After a reconnect
     ///
@@ -191,8 +192,7 @@ impl<I: Instant> Client<I> {
     /// Queues a NACK frame, which reports that a message was not consumed. The broker decides
     /// whether to redeliver it.
     ///
-    /// The client does not detect that an earlier ACK or NACK has covered the message. RabbitMQ then
-    /// [ends the session](crate::guide::pitfalls#an-ack-fails-with-unknown-delivery-tag).
+    /// The caveats of [`Client::ack`] apply.
     ///
     /// STOMP 1.0 does not define NACK. The client sends it anyway, with the headers of an ACK. Some
     /// brokers accept that, and others reply with ERROR.
@@ -206,10 +206,8 @@ impl<I: Instant> Client<I> {
 
     /// Starts a graceful shutdown by queueing DISCONNECT with a receipt.
     ///
-    /// **This does not wait for the receipts of earlier requests.** RabbitMQ confirms DISCONNECT at
-    /// once, and then drops the receipts and the refusals of earlier SENDs. Wait for your receipts
-    /// first, and read [`Client::unconfirmed`] after `Closed`, as
-    /// [the guide](crate::guide::client#disconnecting) shows.
+    /// **This does not wait for the receipts of earlier requests**, and RabbitMQ then drops them, and
+    /// its refusals too. [Wait for them first](crate::guide::client#disconnecting).
     ///
     /// Further requests fail, but messages and receipts can still arrive until [`Event::Closed`].
     /// Its reason is one of these:
@@ -249,8 +247,6 @@ impl<I: Instant> Client<I> {
     /// ```
     ///
     /// # Errors
-    ///
-    /// A refused call leaves the session as it was.
     ///
     /// * [`UsageError::OwnedHeader`]: a header is `receipt` or `content-length`.
     /// * [`UsageError::Encode`]: the negotiated version cannot represent a header.
@@ -379,13 +375,13 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues a frame that you built yourself, encoded for the negotiated version. Any client
-    /// command except CONNECT, STOMP and DISCONNECT is allowed.
+    /// command except CONNECT, STOMP and DISCONNECT is allowed. Required headers are not checked.
     ///
     /// A frame with a body gets `content-length`, even if you built it without. ActiveMQ then
     /// treats a text message as binary. To omit the header, use [`Client::send`] with
     /// [`SendRequest::content_length`] or [`SendRequest::relay`].
     ///
-    /// A body of up to 64 KiB is copied, and a larger one is shared, as by [`SendRequest::relay`].
+    /// The body is copied or shared as by [`SendRequest::relay`].
     ///
     /// The session does not track subscriptions or transactions that are started this way. A
     /// RECEIPT arrives as [`Event::Receipt`] if the frame's `receipt` is a formatted [`ReceiptId`]
@@ -401,7 +397,7 @@ impl<I: Instant> Client<I> {
     ///   number, or `receipt` is one that this session did not issue.
     /// * [`UsageError::DuplicateSubscription`]: an active subscription already uses a SUBSCRIBE's
     ///   `id`.
-    /// * Any error of [`Client::send`], except that COMMIT and ABORT ignore a full outbox.
+    /// * Most errors of [`Client::send`]. COMMIT and ABORT ignore a full outbox.
     pub fn send_frame(&mut self, frame: &Frame) -> Result<(), RequestError> {
         let version = self.ready()?;
         let command = frame.command();

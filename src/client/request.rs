@@ -347,9 +347,8 @@ impl<'a> SubscribeRequest<'a> {
     /// Sets the subscription's `id`. Default: a generated number. A durable subscription needs a
     /// fixed id.
     ///
-    /// On 1.0 and 1.1, do not reuse an id with a different ack mode in the same session. A late
-    /// message for the old subscription would be attributed to the new one, and the broker may
-    /// reject its ACK.
+    /// Do not reuse an id with a different ack mode in the same session. A late message would follow
+    /// the new mode, and lack a token or have its ACK rejected.
     pub fn id(mut self, id: &'a str) -> Self {
         self.id = Some(id);
         self

@@ -30,8 +30,8 @@ impl Default for DecoderConfig {
 /// A line is malformed if it has no colon, an empty name, an undefined escape, invalid UTF-8 or, in
 /// STOMP 1.2, a CR that is not part of its line ending.
 ///
-/// A NUL in a head and an invalid `content-length` are always errors for a decoder, so that both
-/// ends agree where a frame ends. Only a [`Client`](crate::Client) makes
+/// A NUL in a head and an invalid first `content-length` are always errors for a decoder, so that
+/// both ends agree where a frame ends. Only a [`Client`](crate::Client) makes
 /// [an exception](crate::ClientConfig::malformed_header).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MalformedHeader {

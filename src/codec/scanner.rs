@@ -135,9 +135,7 @@ impl Scanner {
 
     /// Sets the STOMP version for all following frames, including a partly received one.
     ///
-    /// Until then, headers are not unescaped or trimmed, and [`Limits::max_connect_head_len`]
-    /// limits both heads and bodies. The body of an ERROR is exempt, so a server should check
-    /// [`command`](Self::command) to reject one early.
+    /// See [`Decoder::set_version`](super::Decoder::set_version) for the rules and limits until then.
     pub fn set_version(&mut self, version: Version) {
         self.rules.version = Some(version);
         if !self.has_failed() {

@@ -88,6 +88,7 @@ pub enum Event<T> {
         responder: Responder,
     },
     /// The client asks to disconnect. Open transactions are aborted, and further input is ignored.
+    /// Always answer it, or the session can stay open.
     Disconnect {
         /// The DISCONNECT frame.
         frame: DisconnectFrame,

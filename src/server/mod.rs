@@ -59,13 +59,12 @@
 //!
 //! In other states `deliver` and `open_subscription` fail with
 //! [`NotConnected`](crate::RequestError::NotConnected) or [`Ended`](crate::RequestError::Ended),
-//! and the other calls do nothing. EOF in the middle of a frame is invalid input.
+//! and responses are ignored. EOF in the middle of a frame is invalid input.
 //!
 //! The timeouts are in [`Limits`](crate::Limits), except for
 //! [`write_timeout`](ServerConfig::write_timeout), which runs only while output is blocked.
-//! Heart-beats run if both ends agreed to them. `close_timeout` also starts in any state when one
-//! direction of the transport ends: after EOF, you have that long to answer CONNECT and the requests
-//! that asked for a receipt.
+//! Heart-beats run if both ends agreed to them. `close_timeout` can start in any state, for example when
+//! one direction ends. It then limits your [late answers](Responder#late-answers).
 
 mod config;
 mod deliveries;

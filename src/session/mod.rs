@@ -65,8 +65,7 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     /// because the peer's answer may be in the socket.
     ///
     /// Each grace period lasts at least until the next call. So a driver that polls at a fixed tick
-    /// above 100 ms can find a timeout eight *ticks* late: with a tick of 1 s, a timeout of 2.5 s
-    /// takes 11 s. Wake up at the returned deadline instead.
+    /// above 100 ms can find a timeout eight *ticks* late. Wake up at the returned deadline instead.
     ///
     /// A call that advances the time to exactly the deadline counts as having waited, and gets no
     /// grace period. This lets a virtual clock jump from one deadline to the next.
@@ -217,8 +216,7 @@ pub(crate) mod sealed {
 ///
 /// # Rules for drivers
 ///
-/// The [ready-made drivers](crate::guide::loops) follow these rules, and a
-/// [hand-written one](crate::guide::loops#writing-a-driver-by-hand) must too.
+/// A [hand-written driver](crate::guide::loops#writing-a-driver-by-hand) must follow these rules.
 ///
 /// * **Flush after writing.** TLS streams and WebSocket sinks buffer their output. The session regards
 ///   bytes as sent when they leave the [`Outbox`], and never asks for a flush.

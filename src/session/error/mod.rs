@@ -40,7 +40,8 @@ pub enum CloseReason {
     Error {
         /// The ERROR frame as received.
         frame: Box<Frame>,
-        /// The pending request that the ERROR's `receipt-id` identified, if any.
+        /// The pending request that the ERROR's `receipt-id` identified, if any. A refused request can
+        /// go unnamed, so limit how often you resend one.
         receipt: Option<ReceiptId>,
     },
     /// The application called [`Server::fail`](crate::Server::fail) (server only).

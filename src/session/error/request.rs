@@ -5,7 +5,7 @@ use core::fmt;
 use crate::codec::EncodeError;
 use crate::frame::{Command, SharedStr, name};
 
-/// A mistake by the caller. Repeating the same call fails again.
+/// A mistake by the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UsageError {
@@ -133,10 +133,9 @@ pub enum RequestError {
     NotConnected,
     /// The session has ended, or the transport is lost.
     Ended,
-    /// The request would exceed a limit, such as the size of the outbox. The request can succeed
-    /// later in the same session.
+    /// The request would exceed a limit, such as the size of the outbox. It can succeed later.
     Full(LimitExceeded),
-    /// The request is invalid, and retrying will not help.
+    /// The request is invalid.
     Usage(UsageError),
 }
 
@@ -150,8 +149,7 @@ pub struct Refused<T, E = RequestError> {
 }
 
 impl RequestError {
-    /// Returns `true` if the same request may succeed later in this session, once output has been
-    /// written or the peer has replied.
+    /// Returns `true` for [`Full`](Self::Full), which a write or the peer's reply can resolve.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::Full(_))
