@@ -14,10 +14,11 @@ use futures_util::future::join_all;
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
 use stomp_proto::Version;
+use tokio::time::sleep;
 use tokio::{join, select};
 
 use crate::admin::get;
-use crate::support::{TestBroker, Wire, header, start, start_in_memory, within};
+use crate::support::{BROKER_TURN, TestBroker, Wire, header, start, start_in_memory, within};
 
 const SENDERS: usize = 3;
 /// The number of bursts per sender. A request with `reply-to` follows each burst.
@@ -340,7 +341,7 @@ async fn workers_that_send_several_follow_ups_finish_beside_a_waiting_producer()
             }
             within(async {
                 while unfinished.get() > 0 {
-                    get(&broker, "/health").await;
+                    sleep(BROKER_TURN).await;
                 }
             })
             .await;
@@ -414,7 +415,7 @@ async fn subscriber_that_acknowledges_slowly_does_not_slow_down_its_topic() {
     let acknowledge_slowly = async {
         for _ in 0..100 {
             receive(&mut slow).await;
-            tokio::time::sleep(Duration::from_millis(300)).await;
+            sleep(Duration::from_millis(300)).await;
         }
     };
     let publish = async {

@@ -13,17 +13,16 @@ use crate::tls::{Folder, Identity};
 
 /// Returns the seconds until the next probe of a connection, or `None` if it has no keepalive timer.
 async fn next_probe(broker: SocketAddr, client: SocketAddr) -> Option<u64> {
-    let local = format!(":{:04X}", broker.port());
-    let remote = format!(":{:04X}", client.port());
+    let loopback = u32::from_ne_bytes([127, 0, 0, 1]);
+    let ends = format!("{loopback:08X}:{:04X} {loopback:08X}:{:04X}", broker.port(), client.port());
     // The table can skip a row while other tests open and close sockets.
     loop {
-        for row in fs::read_to_string("/proc/net/tcp").unwrap().lines() {
-            let fields: Vec<_> = row.split_whitespace().collect();
-            if fields[1].ends_with(&local) && fields[2].ends_with(&remote) {
-                // The kind of timer, and its remaining time in hundredths of a second.
-                let remaining = fields[5].strip_prefix("02:")?;
-                return Some(u64::from_str_radix(remaining, 16).unwrap() / 100);
-            }
+        // They also leave thousands of rows, which take too long to parse on a busy machine.
+        let table = fs::read_to_string("/proc/net/tcp").unwrap();
+        if let Some((_, fields)) = table.split_once(&ends) {
+            // The kind of timer, and its remaining time in hundredths of a second.
+            let remaining = fields.split_whitespace().nth(2).unwrap().strip_prefix("02:")?;
+            return Some(u64::from_str_radix(remaining, 16).unwrap() / 100);
         }
         sleep(BROKER_TURN).await;
     }

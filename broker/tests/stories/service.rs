@@ -14,7 +14,9 @@ use crate::support::{Peer, QUIET, spawn_broker};
 /// Starts the broker from a shell that has run `setup`.
 fn start_after(setup: &str, options: &str) -> Program {
     let script = format!(r#"{setup} && exec "$0" --tcp 0 {options}"#);
-    Program::run(Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_stomp-broker")]))
+    let mut shell = Command::new("sh");
+    shell.env_remove("STOMP_BROKER_AMQP_URI");
+    Program::run(shell.args(["-c", &script, env!("CARGO_BIN_EXE_stomp-broker")]))
 }
 
 #[tokio::test]

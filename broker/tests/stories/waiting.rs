@@ -174,14 +174,16 @@ async fn max_message_size_applies_to_both_transports_and_to_transactions() {
             spawn_broker(&[&listeners[..], &["--max-message-size", &size.to_string()]].concat());
         let mut wire = Wire::open(program.address("tcp")).await;
         let mut socket = Socket::open(program.address("ws"), &[]).await;
+        // On a busy machine, the first large message can take longer than the login timeout.
+        wire.send(CONNECT).await;
+        socket.send(CONNECT).await;
         let send = "SEND\ndestination:/topic/a\ntransaction:t\ncontent-length";
         let frames = format!(
             "BEGIN\ntransaction:t\n\n\0{send}:{size}\n\n{}\0COMMIT\ntransaction:t\nreceipt:r\n\n\0{send}:{}\n\n",
             "x".repeat(size),
             size + 1
         );
-        wire.send(&format!("{CONNECT}{frames}")).await;
-        socket.send(CONNECT).await;
+        wire.send(&frames).await;
         socket.send(frames).await;
         for answers in [
             [wire.receive().await, wire.receive().await, wire.receive().await],
