@@ -32,7 +32,8 @@ const MAX_UNFLUSHED_PONGS: u32 = 1024;
 /// links, have the peer split large frames, negotiate a longer interval, or wrap this transport in
 /// one that watches the socket and returns [`Received::Partial`].
 ///
-/// Reading pauses while the peer leaves 1,024 pongs unread, so pings cannot exhaust memory.
+/// Reading pauses while the peer leaves 1,024 pongs unread, so pings cannot exhaust memory. With
+/// tungstenite, which axum and warp use, fewer failed pongs than that lose no message that has arrived.
 pub struct WebSocket<W, M> {
     socket: W,
     to_message: ToMessage<M>,
@@ -47,6 +48,8 @@ pub struct WebSocket<W, M> {
     rest: Bytes,
     /// The number of control messages received since the last completed flush.
     unflushed_pongs: u32,
+    /// The error of a flush that was made for a pong. The next write or flush returns it.
+    pong_error: Option<io::Error>,
 }
 
 /// How outgoing bytes become a message of the library.
@@ -117,6 +120,7 @@ impl<W, M> WebSocket<W, M> {
             is_binary: false,
             rest: Bytes::new(),
             unflushed_pongs: 0,
+            pong_error: None,
         }
     }
 
@@ -195,8 +199,28 @@ impl<W: Sink<M, Error: Into<BoxError>> + Unpin, M> WebSocket<W, M> {
         Poll::Ready(Ok(()))
     }
 
-    /// Passes the rest of the current frame to the sink.
+    /// Writes the library's pongs. Blocks or fails only once too many are unflushed.
+    ///
+    /// tungstenite would otherwise write a pong during its next read. If that fails, it ends the
+    /// stream and discards the messages that have arrived.
+    fn poll_send_pongs(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.unflushed_pongs >= MAX_UNFLUSHED_PONGS {
+            return self.poll_flush_sink(cx);
+        }
+        if self.unflushed_pongs > 0 {
+            if let Poll::Ready(Err(error)) = self.poll_flush_sink(cx) {
+                self.pong_error.get_or_insert(error);
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Passes the rest of the current frame to the sink. Every write and flush starts here.
     fn poll_send_rest(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // A sink need not report an error twice, and may have dropped frames with the pong.
+        if let Some(error) = self.pong_error.take() {
+            return Poll::Ready(Err(error));
+        }
         while !self.rest.is_empty() {
             ready!(Pin::new(&mut self.socket).poll_ready(cx)).map_err(to_io)?;
             let max = self.max_message_len.min(self.rest.len());
@@ -221,9 +245,7 @@ where
         cx: &mut Context<'_>,
         inbox: &mut BytesMut,
     ) -> Poll<io::Result<Received>> {
-        if self.unflushed_pongs >= MAX_UNFLUSHED_PONGS {
-            ready!(self.poll_flush_sink(cx))?;
-        }
+        ready!(self.poll_send_pongs(cx))?;
         let Some(message) = ready!(Pin::new(&mut self.socket).poll_next(cx)) else {
             return Poll::Ready(Ok(Received::Eof));
         };

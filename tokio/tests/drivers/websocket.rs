@@ -108,6 +108,68 @@ async fn unread_pongs_pause_reading_until_the_peer_reads_them() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn blocked_pongs_are_written_without_other_output() {
+    // The pongs exceed the connection's buffer, but do not pause reading.
+    const PINGS: usize = 200;
+    let (near, mut far) = sockets().await;
+    let mut driver = connect(WebSocket::tungstenite(near), &mut far).await;
+    tokio::spawn(async move { driver.next_event().await });
+    let payload = Bytes::from_static(&[b'p'; 125]);
+    for _ in 0..PINGS {
+        far.send(Message::Ping(payload.clone())).await.unwrap();
+    }
+    sleep(Duration::from_secs(1)).await;
+    for _ in 0..PINGS {
+        let pong = timeout(Duration::from_secs(1), far.next()).await.unwrap();
+        assert_eq!(pong.unwrap().unwrap(), Message::Pong(payload.clone()));
+    }
+}
+
+/// Sends a ping before each frame, and closes the connection before any pong can be written.
+async fn ping_and_leave(mut socket: Socket, frames: &[&str]) {
+    for frame in frames {
+        socket.feed(Message::Ping(Bytes::new())).await.unwrap();
+        socket.feed((*frame).into()).await.unwrap();
+    }
+    socket.flush().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_gets_the_error_after_a_failed_pong() {
+    let (near, mut far) = sockets().await;
+    let mut driver = connect(WebSocket::tungstenite(near), &mut far).await;
+    ping_and_leave(far, &["\n", "ERROR\n\n\0"]).await;
+    let event = driver.next_event().await;
+    assert!(matches!(event, Some(Event::Closed(CloseReason::Error { .. }))), "{event:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_gets_the_sends_after_a_failed_pong() {
+    let (mut far, near) = sockets().await;
+    let transport = WebSocket::new(near, |message: Message| {
+        (message.is_text() || message.is_binary()).then(|| message.into_data())
+    });
+    let session = Server::<Instant, ()>::new(ServerConfig::new(), Instant::now());
+    let mut driver = Driver::with_transport(session, transport);
+    far.send("CONNECT\naccept-version:1.2\nhost:h\n\n\0".into()).await.unwrap();
+    let Some(server::Event::Connect { responder, .. }) = driver.next_event().await else {
+        panic!("expected CONNECT");
+    };
+    driver.session().accept(responder, &ConnectResponse::new("s")).unwrap();
+    driver.flush().await.unwrap();
+
+    ping_and_leave(far, &["SEND\ndestination:/a\nreceipt:r\n\n\0"; 3]).await;
+    for _ in 0..3 {
+        match driver.next_event().await {
+            Some(server::Event::Send { responder, .. }) => driver.session().confirm(responder),
+            other => panic!("expected SEND, got {other:?}"),
+        }
+    }
+    let event = driver.next_event().await;
+    assert!(matches!(event, Some(server::Event::Closed { reason: CloseReason::Lost, .. })));
+}
+
+#[tokio::test(start_paused = true)]
 async fn with_conversions_supports_a_message_type_without_from() {
     struct Opaque(Message);
 

@@ -107,6 +107,19 @@ async fn only_a_normal_close_after_disconnect_leaves_last_error_unset() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn receipt_after_a_failed_pong_confirms_the_send() {
+    let (client, mut socket) = start(plain().receipts(true), RABBITMQ).await;
+    let (result, ()) = tokio::join!(client.send("/a").into_future(), async move {
+        let send = socket.next().await.unwrap().unwrap();
+        let id = header(send.to_text().unwrap(), "receipt").unwrap();
+        socket.feed(tungstenite::Message::Ping("a".into())).await.unwrap();
+        socket.send(format!("RECEIPT\nreceipt-id:{id}\n\n\0").into()).await.unwrap();
+        drop(socket);
+    });
+    assert_eq!(result, Ok(()));
+}
+
 /// Connects to a server that ends a session at each frame whose destination ends with `/denied`, once
 /// with each of `endings`, and accepts such frames from then on. Until then it confirms no frame for
 /// `/slow`. A frame for `/busy` always takes it 20 s.
