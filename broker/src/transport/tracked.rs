@@ -2,7 +2,8 @@
 //!
 //! tokio-tungstenite can neither change its size limit nor shrink its buffers. Knowing the boundaries
 //! lets the broker apply a lower limit before login, replace an instance that holds no input, and
-//! notice that a message is arriving slowly.
+//! notice that a message is arriving slowly. The socket also keeps a failed pong from ending the
+//! input.
 
 use core::mem;
 use core::pin::Pin;
@@ -30,6 +31,8 @@ pub(super) struct Tracked {
     /// Reading pauses inside a message that is longer than this. No waker is registered, because the
     /// connection's own task lifts the limit.
     pub(super) limit: Option<usize>,
+    /// Whether tungstenite is reading a message. Any write is then caused by a pong.
+    pub(super) is_reading: bool,
 }
 
 #[derive(Default)]
@@ -79,7 +82,7 @@ impl ReadPosition {
 
 impl Tracked {
     pub(super) fn new(stream: Stream, limit: usize) -> Self {
-        Self { stream: Some(stream), position: ReadPosition::default(), limit: Some(limit) }
+        Self { stream: Some(stream), limit: Some(limit), ..Self::default() }
     }
 
     pub(super) fn is_between_messages(&self) -> bool {
@@ -108,6 +111,18 @@ impl Tracked {
 
     pub(super) fn stream(&mut self) -> io::Result<Pin<&mut Stream>> {
         self.stream.as_mut().map(Pin::new).ok_or_else(|| ErrorKind::NotConnected.into())
+    }
+
+    /// Reports a failed write as blocked while tungstenite reads. After an error it would end the
+    /// stream, and discard the messages that have arrived.
+    ///
+    /// No waker is needed, because tungstenite goes on to read. It keeps the unwritten bytes, so the
+    /// next flush of the session's output meets the error again.
+    fn defer_write_error<T>(&self, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        match result {
+            Poll::Ready(Err(_)) if self.is_reading => Poll::Pending,
+            result => result,
+        }
     }
 }
 
@@ -142,11 +157,13 @@ impl AsyncWrite for Tracked {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.stream()?.poll_write(context, bytes)
+        let result = self.stream()?.poll_write(context, bytes);
+        self.defer_write_error(result)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream()?.poll_flush(context)
+        let result = self.stream()?.poll_flush(context);
+        self.defer_write_error(result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -223,7 +223,9 @@ impl Transport for WebSocket {
         if self.input == Input::Faulty {
             return self.poll_skip(context);
         }
+        self.socket.get_mut().is_reading = true;
         let message = self.socket.poll_next_unpin(context);
+        self.socket.get_mut().is_reading = false;
         let has_new_data = self.socket.get_mut().take_new_data();
         let Poll::Ready(message) = message else {
             if let (Some(limit), Access::None) =

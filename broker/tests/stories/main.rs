@@ -54,3 +54,4 @@ mod versions;
 mod waiting;
 mod websocket;
 mod websocket_client;
+mod websocket_pings;

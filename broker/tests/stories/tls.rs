@@ -103,6 +103,12 @@ impl Identity {
         Client(BufReader::new(within(stream).await.unwrap()))
     }
 
+    /// Performs the TLS handshake on a connected socket.
+    #[cfg(target_os = "linux")]
+    pub(crate) async fn secure(&self, socket: TcpStream) -> TlsStream<TcpStream> {
+        self.handshake(socket, ALL_VERSIONS).await.0.into_inner()
+    }
+
     async fn open(&self, address: SocketAddr) -> Client {
         self.handshake(TcpStream::connect(address).await.unwrap(), ALL_VERSIONS).await
     }
