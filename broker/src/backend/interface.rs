@@ -180,6 +180,9 @@ pub trait Channel: Send + 'static {
 
     /// Closes the channel: cancels its consumers, deletes its exclusive queues, and requeues the
     /// unacknowledged deliveries in `open`.
+    ///
+    /// `open` omits the deliveries in submitted jobs. If such a request has failed, requeue its
+    /// deliveries here too, so that all messages of the session return in order.
     fn close(self, open: Vec<Self::Token>) -> impl Future<Output = ()> + Send;
 }
 

@@ -56,7 +56,7 @@ pub(crate) struct Bridge<C: Channel> {
     subscriptions: BTreeMap<ConsumerTag, SubscriptionId>,
     /// The session's limit on unacknowledged messages.
     max_unacknowledged: usize,
-    /// The deliveries that were unacknowledged when the session closed.
+    /// The deliveries to requeue when the channel closes.
     unacknowledged: Vec<C::Token>,
     /// Whether the client has sent DISCONNECT.
     is_leaving: bool,

@@ -60,7 +60,7 @@ impl<C: Channel> Bridge<C> {
                 if self.is_accepted && is_body_too_large(&reason) {
                     warn!(session = self.session, "a body is too large; see --max-message-size");
                 }
-                self.unacknowledged = tokens(open);
+                self.unacknowledged.extend(tokens(open));
                 self.closing = Closing::of(&reason);
                 self.stage = Stage::Ended;
             }
@@ -236,9 +236,8 @@ impl<C: Channel> Bridge<C> {
                 self.submit(server, jobs, responder);
             }
             Err(failure) => {
-                for (_, tokens) in settled {
-                    self.channel.settle(Outcome::GivenBack, tokens);
-                }
+                // Requeued now, these would overtake the session's other messages.
+                self.unacknowledged.extend(settled.into_iter().flat_map(|(_, tokens)| tokens));
                 self.fail(server, responder, failure);
             }
         }

@@ -9,7 +9,7 @@ use crate::amqp::{start, uri};
 use crate::amqp_promises::{connected, declare, send_jobs, text};
 use crate::support::{TestBroker, delete_queues, header, start_with_backend, within};
 
-async fn start_with_frame_max(frame_max: u32) -> TestBroker {
+pub(crate) async fn start_with_frame_max(frame_max: u32) -> TestBroker {
     within(delete_queues(&uri())).await;
     let amqp = Amqp::new(&format!("{}?frame_max={frame_max}", uri())).unwrap();
     start_with_backend(Config::default(), amqp.host_header(HostHeader::Ignored)).await

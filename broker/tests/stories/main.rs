@@ -29,6 +29,7 @@ mod amqp_refused_subscribe;
 mod amqp_restart;
 mod amqp_stalls;
 mod close_codes;
+mod failed_commits;
 mod fairness;
 mod isolation;
 mod keepalive;

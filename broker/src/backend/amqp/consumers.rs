@@ -100,6 +100,12 @@ impl Consumers {
         }
     }
 
+    /// Like [`settle`](Self::settle), for a request that may fail. Moves its deliveries to `settled`.
+    pub(super) fn settle_into(&mut self, deliveries: &[Token], settled: &mut Leftovers) {
+        let tags = deliveries.iter().filter_map(|token| token.0);
+        settled.unacked.extend(tags.filter_map(|tag| self.taken.unacked.remove_entry(&tag)));
+    }
+
     /// Keeps messages that the session could not send. It is usually ending, and they must not return
     /// to their queue before its older messages.
     pub(super) fn keep_unsent(&mut self, deliveries: &[Token]) {

@@ -39,7 +39,7 @@ use self::config::{CLOSE_TIMEOUT, LoginRequest};
 use self::consumers::Consumers;
 use self::failure::AmqpFailure;
 use self::message::Token;
-use self::step::{AmqpStep, ConsumerNumber, Start};
+use self::step::{AmqpStep, ConsumerNumber, Leftovers, Start};
 use self::task::{Report, TaskCommand, work};
 use crate::backend::interface::{
     Backend, Channel, Job, Notice, Outcome, Submitted, Totals, Wanted,
@@ -158,7 +158,7 @@ impl Channel for AmqpChannel {
     }
 
     fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
-        self.start_jobs(jobs, TaskCommand::Perform)
+        self.start_jobs(jobs, |steps, settled| TaskCommand::Perform { steps, settled })
     }
 
     fn subscribe(&mut self, job: Job<'_, Token>, wants_receipt: bool) -> Submitted {
@@ -168,7 +168,7 @@ impl Channel for AmqpChannel {
         if wants_receipt {
             start_by += MAX_SUBSCRIBE_DELAY.min(self.request_timeout / 4);
         }
-        self.start_jobs(vec![job], |steps| TaskCommand::Subscribe { steps, start_by })
+        self.start_jobs(vec![job], |steps, _| TaskCommand::Subscribe { steps, start_by })
     }
 
     fn leave(&mut self) -> Submitted {
@@ -254,7 +254,7 @@ impl AmqpChannel {
     fn start_jobs(
         &mut self,
         jobs: Vec<Job<'_, Token>>,
-        command: impl FnOnce(Vec<AmqpStep>) -> TaskCommand,
+        command: impl FnOnce(Vec<AmqpStep>, Leftovers) -> TaskCommand,
     ) -> Submitted {
         let number = &mut self.last_number;
         let steps = step::steps(jobs, || {
@@ -265,17 +265,18 @@ impl AmqpChannel {
             Ok(steps) => steps,
             Err(failure) => return Submitted::Failed(failure),
         };
+        let mut settled = Leftovers::default();
         for step in &mut steps {
             if let AmqpStep::Consume(Start { number, tag, mode, .. }) = step {
                 self.consumers.register(tag.clone(), *number, *mode);
             } else if let AmqpStep::Cancel { tag, leftovers } = step {
                 *leftovers = self.consumers.end(tag);
             } else if let AmqpStep::Settle { deliveries, .. } = step {
-                self.consumers.settle(deliveries);
+                self.consumers.settle_into(deliveries, &mut settled);
             }
         }
         let bytes = steps.iter().map(AmqpStep::bytes).sum();
-        self.start(command(steps), bytes)
+        self.start(command(steps, settled), bytes)
     }
 
     fn start(&mut self, command: TaskCommand, bytes: usize) -> Submitted {

@@ -30,8 +30,9 @@ const REASON_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) enum TaskCommand {
     /// Connects. This is the first command, and no other follows until it is answered.
     LogIn(LoginRequest),
-    /// Executes the steps of one request, and reports when they have taken effect.
-    Perform(Vec<AmqpStep>),
+    /// Executes the steps of one request, and reports when they have taken effect. `settled` has
+    /// the deliveries of its ACKs and NACKs, which become leftovers again if it is not executed.
+    Perform { steps: Vec<AmqpStep>, settled: Leftovers },
     /// Like `Perform`, for a SUBSCRIBE. It starts when the earlier requests are confirmed, or at the
     /// latest at `start_by`.
     Subscribe { steps: Vec<AmqpStep>, start_by: Instant },
@@ -134,7 +135,9 @@ async fn serve(
 ) -> Result<(), Error> {
     let mut link = AmqpLink::open(connected, &amqp.quorum_queues).await?;
     report(Report::Done(Vec::new()));
-    let fault = match run_commands(&mut link, commands, &mut errors, report).await {
+    // The deliveries of ACKs and NACKs that a failure has prevented.
+    let mut unsettled = Leftovers::default();
+    let fault = match run_commands(&mut link, commands, &mut errors, &mut unsettled, report).await {
         Ok(leftovers) => return link.leave(leftovers).await,
         Err(fault) => fault,
     };
@@ -149,21 +152,32 @@ async fn serve(
         // Later settlements are dropped, and `leave` would requeue newer messages ahead of theirs.
         let _ = link.close().await;
     }
+    // Most failures have closed the channel, which has already requeued everything.
     while let Some(command) = commands.recv().await {
-        if let TaskCommand::Leave(leftovers) = command {
-            // Most failures have closed the channel, which has already requeued everything.
-            let _ = link.leave(leftovers).await;
+        match command {
+            TaskCommand::Perform { settled, .. } => unsettled.unacked.extend(settled.unacked),
+            // These `auto` messages have reached the client.
+            TaskCommand::Settle(Outcome::Consumed, deliveries) => {
+                let _ = link.settle(Outcome::Consumed, deliveries).await;
+            }
+            TaskCommand::Leave(mut leftovers) => {
+                leftovers.unacked.append(&mut unsettled.unacked);
+                let _ = link.leave(leftovers).await;
+            }
+            TaskCommand::LogIn(_) | TaskCommand::Subscribe { .. } | TaskCommand::Settle(..) => {}
         }
     }
     Ok(())
 }
 
 /// Executes commands until one fails or the session leaves. The fault of a command is returned only
-/// after all earlier requests have been reported as done.
+/// after all earlier requests have been reported as done. A failed COMMIT leaves the deliveries
+/// of its ACKs and NACKs in `unsettled`.
 async fn run_commands(
     link: &mut AmqpLink<'_>,
     commands: &mut UnboundedReceiver<TaskCommand>,
     errors: &mut UnboundedReceiver<Error>,
+    unsettled: &mut Leftovers,
     report: impl Fn(Report),
 ) -> Result<Leftovers, Fault> {
     let mut effects = FuturesOrdered::new();
@@ -181,14 +195,21 @@ async fn run_commands(
             command = next_command(&mut held, commands) => command,
         };
         let performed = match command {
-            Some(TaskCommand::Perform(steps)) if is_transaction(&steps) => {
+            Some(TaskCommand::Perform { steps, settled }) if is_transaction(&steps) => {
+                *unsettled = settled;
                 // Finish earlier requests first, so that an ERROR can be attributed to the COMMIT.
                 while let Some(effect) = effects.next().await {
                     report(Report::Done(effect?));
                 }
-                link.commit(steps).await
+                let committed = link.commit(steps).await;
+                if committed.is_ok() {
+                    unsettled.unacked.clear();
+                }
+                committed
             }
-            Some(TaskCommand::Perform(steps)) => link.perform(steps).await.map_err(Fault::Error),
+            Some(TaskCommand::Perform { steps, .. }) => {
+                link.perform(steps).await.map_err(Fault::Error)
+            }
             Some(TaskCommand::Subscribe { steps, start_by }) => {
                 // A refusal closes the channel, which would lose the confirms of earlier requests.
                 while !effects.is_empty() {

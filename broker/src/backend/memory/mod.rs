@@ -216,13 +216,12 @@ impl Channel for MemoryChannel {
                 warn!("messages with persistent:true are not stored on disk; see --amqp");
             });
         }
-        let steps = steps(jobs);
-        let mut store = lock(&self.store);
         if self.wait_deadline.is_some() {
             // The caller ignored `is_ready`, and only one request can wait.
-            store.discard(steps);
             return Submitted::Failed(refusal::full());
         }
+        let steps = steps(jobs);
+        let mut store = lock(&self.store);
         match store.perform(self.session, steps) {
             Some(Ok(())) => Submitted::Done,
             Some(Err(failure)) => Submitted::Failed(failure),

@@ -15,12 +15,14 @@ use tokio::time::Instant;
 use super::Store;
 use super::capacity::{Admission, Cause, Decision, Demand, Pacing, Sender};
 use super::wait_lists::{ArrivalNumber, Waiter};
-use crate::backend::interface::Outcome;
 use crate::backend::memory::queue::SessionId;
 use crate::backend::memory::refusal;
 use crate::backend::memory::step::MemoryStep;
 
 /// The result of a request, which is executed completely or not at all.
+///
+/// A failure ends the session. The deliveries that the request would have settled stay with it until
+/// it closes, so that they are requeued in order with its other messages.
 pub(in crate::backend::memory) type Performed = Result<(), ErrorResponse>;
 
 impl Store {
@@ -63,24 +65,10 @@ impl Store {
 
     /// Fails a request that cannot wait any longer.
     pub(in crate::backend::memory) fn time_out(&mut self, id: SessionId) {
-        let Some(Waiter { steps, shortage, .. }) = self.wait_lists.remove(id) else { return };
+        let Some(Waiter { shortage, .. }) = self.wait_lists.remove(id) else { return };
         let error = shortage.timeout_error(self.usage.bytes(), &self.limits);
         self.report(id, Err(error));
-        self.discard(steps);
-    }
-
-    /// Discards a request, and requeues the deliveries that it would have settled.
-    pub(in crate::backend::memory) fn discard(&mut self, steps: Vec<MemoryStep>) {
-        self.requeue_settled(steps);
         self.serve_waiting();
-    }
-
-    fn requeue_settled(&mut self, steps: Vec<MemoryStep>) {
-        for step in steps {
-            if let MemoryStep::Settle { deliveries, .. } = step {
-                self.apply_outcome(Outcome::GivenBack, &deliveries);
-            }
-        }
     }
 
     /// Executes or refuses a request, or puts it in a wait list.
@@ -113,10 +101,7 @@ impl Store {
                     self.wait_lists.insert(Waiter { arrival, sender, steps, shortage });
                     return None;
                 }
-                Err(failure) => {
-                    self.requeue_settled(steps);
-                    return Some(Err(failure));
-                }
+                Err(failure) => return Some(Err(failure)),
             };
             if let (Some(route), [MemoryStep::Publish { message }]) = (route, steps.as_slice()) {
                 self.publish(sender.session, &route, message, &trims);
