@@ -3,18 +3,15 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicUsize, Ordering};
-use core::time::Duration;
 
-use futures_util::{FutureExt, StreamExt};
 use lapin::options::{
     BasicAckOptions, BasicCancelOptions, BasicConsumeOptions, BasicNackOptions,
     BasicPublishOptions, BasicQosOptions, BasicRejectOptions, ConfirmSelectOptions,
     QueueBindOptions, QueueDeleteOptions,
 };
 use lapin::types::{FieldTable, ShortString};
-use lapin::{Channel, Consumer, Error, ErrorKind, PublisherConfirm};
+use lapin::{Channel, Error, ErrorKind, PublisherConfirm};
 use stomp_proto::destination::ConsumerTag;
-use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
 use super::backlog::Backlogs;
@@ -24,11 +21,9 @@ use super::frame_max::{check_arguments, check_properties};
 use super::login::AmqpConnection;
 use super::message::Token;
 use super::quorum::{QueueName, QuorumQueues};
-use super::step::{AmqpStep, ConsumerNumber, Leftovers, Publish, Start};
+use super::step::{AmqpStep, Leftovers, Publish, Start};
+use super::window::AmqpConsumer;
 use crate::backend::interface::Outcome;
-
-/// How long to wait for the deliveries of a quorum queue that may be in flight, before asking the queue.
-const IN_FLIGHT_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(super) struct AmqpLink<'a> {
     connected: &'a AmqpConnection,
@@ -49,15 +44,6 @@ pub(super) struct AmqpLink<'a> {
     own_queues: BTreeSet<ShortString>,
     /// Maps the planner's names of reply queues to the names that RabbitMQ assigned.
     reply_queues: BTreeMap<ShortString, ShortString>,
-}
-
-struct AmqpConsumer {
-    number: ConsumerNumber,
-    queue: QueueName,
-    prefetch_count: u16,
-    /// The number of deliveries that have been taken from `consumer` or its clone in the session.
-    received: Arc<AtomicUsize>,
-    consumer: Consumer,
 }
 
 /// A request that has been sent to RabbitMQ.
@@ -420,75 +406,6 @@ impl<'a> AmqpLink<'a> {
             };
             let options = BasicNackOptions { requeue, multiple: false };
             self.channel.basic_nack(tag, options).await?;
-        }
-        Ok(())
-    }
-}
-
-impl AmqpConsumer {
-    /// Returns the most settlements that the queue can have left to commit while the session holds
-    /// `unsettled` deliveries. Each of them still occupies a place in the prefetch window.
-    fn max_uncommitted(&self, unsettled: usize) -> usize {
-        self.received
-            .load(Ordering::Relaxed)
-            .min(self.prefetch_count.into())
-            .saturating_sub(unsettled)
-    }
-
-    /// Takes the buffered messages. It does not wait for the end of the stream, which lapin reports to
-    /// only one reader.
-    fn collect_arrived(&mut self, leftovers: &mut Leftovers) -> Result<(), Error> {
-        while let Some(Some(delivery)) = self.consumer.next().now_or_never() {
-            self.received.fetch_add(1, Ordering::Relaxed);
-            leftovers.unsent.insert(delivery?.delivery_tag, self.number);
-        }
-        Ok(())
-    }
-
-    /// Waits for the deliveries that RabbitMQ sends after recent ACKs have freed prefetch capacity.
-    /// After `basic.cancel`, it would requeue them ahead of the older ones buffered here.
-    ///
-    /// Nothing is in flight once the prefetch window is full. If it stays open, the queue has run
-    /// empty or is slow, and AMQP does not report which.
-    async fn collect_in_flight(
-        &mut self,
-        channel: &Channel,
-        leftovers: &mut Leftovers,
-    ) -> Result<(), Error> {
-        self.collect_arrived(leftovers)?;
-        let unsettled = leftovers.count_of(self.number);
-        if unsettled == 0 {
-            return Ok(());
-        }
-        let deadline = Instant::now() + IN_FLIGHT_TIMEOUT;
-        for _ in unsettled..self.prefetch_count.into() {
-            match timeout_at(deadline, self.consumer.next()).await {
-                Ok(Some(delivery)) => leftovers.unsent.insert(delivery?.delivery_tag, self.number),
-                Ok(None) => break,
-                Err(_) => return self.wait_for_queue(channel, leftovers).await,
-            };
-        }
-        Ok(())
-    }
-
-    /// Waits until the queue has processed the earlier ACKs, by starting and cancelling a second
-    /// consumer: the queue confirms that in order.
-    ///
-    /// This is only the fallback, because that consumer can take a message, whose return counts
-    /// towards the delivery limit.
-    async fn wait_for_queue(
-        &self,
-        channel: &Channel,
-        leftovers: &mut Leftovers,
-    ) -> Result<(), Error> {
-        let queue = self.queue.1.clone();
-        let id = format!("{}-probe", self.number).into();
-        channel.basic_qos(1, BasicQosOptions::default()).await?;
-        let options = BasicConsumeOptions::default();
-        let mut probe = channel.basic_consume(queue, id, options, FieldTable::default()).await?;
-        channel.basic_cancel(probe.tag(), BasicCancelOptions::default()).await?;
-        if let Some(Some(delivery)) = probe.next().now_or_never() {
-            leftovers.unsent.insert(delivery?.delivery_tag, self.number);
         }
         Ok(())
     }

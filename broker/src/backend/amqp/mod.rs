@@ -21,6 +21,7 @@ mod quorum;
 mod step;
 mod task;
 mod uri;
+mod window;
 
 use alloc::collections::VecDeque;
 use core::net::SocketAddr;
