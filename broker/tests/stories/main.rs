@@ -18,6 +18,8 @@ mod amqp_frame_max;
 mod amqp_frames;
 mod amqp_hosts;
 #[cfg(unix)]
+mod amqp_in_flight;
+#[cfg(unix)]
 mod amqp_last_frames;
 mod amqp_limits;
 mod amqp_load;

@@ -21,8 +21,8 @@ use super::frame_max::{check_arguments, check_properties};
 use super::login::AmqpConnection;
 use super::message::Token;
 use super::quorum::{QueueName, QuorumQueues};
-use super::step::{AmqpStep, Leftovers, Publish, Start};
-use super::window::AmqpConsumer;
+use super::step::{AmqpStep, ConsumerNumber, Leftovers, Publish, Start};
+use super::window::{AmqpConsumer, Refills};
 use crate::backend::interface::Outcome;
 
 pub(super) struct AmqpLink<'a> {
@@ -40,6 +40,7 @@ pub(super) struct AmqpLink<'a> {
     /// requeued only when the older, unacknowledged ones are settled. See [`AmqpLink::leave`].
     unsubscribed: Vec<Leftovers>,
     backlogs: Backlogs,
+    refills: Refills,
     /// The exclusive auto-delete queues: those of topic subscriptions and replies.
     own_queues: BTreeSet<ShortString>,
     /// Maps the planner's names of reply queues to the names that RabbitMQ assigned.
@@ -118,6 +119,7 @@ impl<'a> AmqpLink<'a> {
             consumers: BTreeMap::new(),
             unsubscribed: Vec::new(),
             backlogs: Backlogs::default(),
+            refills: Refills::default(),
             own_queues: BTreeSet::new(),
             reply_queues: BTreeMap::new(),
         })
@@ -222,6 +224,9 @@ impl<'a> AmqpLink<'a> {
                 let queue = self.consumers.get(&tag).map(|subscription| subscription.queue.clone());
                 let is_quorum =
                     queue.as_ref().is_some_and(|queue| self.quorum_queues.contains(queue));
+                if is_quorum {
+                    self.collect_in_flight(&tag, &mut leftovers).await?;
+                }
                 self.cancel(&tag, &mut leftovers).await?;
                 if let Some(queue) = &queue {
                     self.backlogs.note_leftovers(queue, &leftovers);
@@ -270,28 +275,40 @@ impl<'a> AmqpLink<'a> {
         let options = BasicConsumeOptions::default();
         let consumer = self.channel.basic_consume(queue, id, options, arguments).await?;
         self.backlogs.note_consume(&name);
+        self.refills.note_consume(number);
         let received = Arc::new(AtomicUsize::new(0));
         let subscription = AmqpConsumer {
             number,
             queue: name.clone(),
+            mode,
             prefetch_count,
             received: received.clone(),
             consumer: consumer.clone(),
         };
         self.consumers.insert(tag.clone(), subscription);
         let known = self.quorum_queues.clone();
+        let refills = self.refills.clone();
         Ok(Started::new(number, tag, consumer, move |delivery| {
             received.fetch_add(1, Ordering::Relaxed);
+            refills.note_delivery(number, delivery.delivery_tag);
             known.note_delivery(&name, delivery);
         }))
+    }
+
+    /// Prepares the cancellation of a quorum queue's consumer, so that it keeps the queue's order.
+    async fn collect_in_flight(
+        &mut self,
+        tag: &ConsumerTag,
+        leftovers: &mut Leftovers,
+    ) -> Result<(), Error> {
+        let Some(subscription) = self.consumers.get_mut(tag) else { return Ok(()) };
+        subscription.collect_in_flight(&self.channel, &self.refills, leftovers).await
     }
 
     /// Cancels a consumer, and adds the messages that the session has not taken to `leftovers`.
     async fn cancel(&mut self, tag: &ConsumerTag, leftovers: &mut Leftovers) -> Result<(), Error> {
         let Some(mut subscription) = self.consumers.remove(tag) else { return Ok(()) };
-        if self.quorum_queues.contains(&subscription.queue) {
-            subscription.collect_in_flight(&self.channel, leftovers).await?;
-        }
+        self.refills.note_cancel(subscription.number);
         let queue = subscription.queue.clone();
         // RabbitMQ 4 stops an auto-delete queue before it removes the bindings, and in between
         // rejects every message routed to it. `queue.delete` works in the right order.
@@ -320,7 +337,11 @@ impl<'a> AmqpLink<'a> {
     /// closing the channel requeues them, which avoids waiting for deliveries in flight.
     pub(super) async fn leave(&mut self, mut leftovers: Leftovers) -> Result<(), Error> {
         let mut has_quorum = !self.unsubscribed.is_empty();
-        leftovers.unsent.extend(self.unsubscribed.drain(..).flat_map(|ended| ended.unsent));
+        let mut unsubscribed = BTreeSet::new();
+        for ended in self.unsubscribed.drain(..) {
+            unsubscribed.extend(ended.unacked.into_values());
+            leftovers.unsent.extend(ended.unsent);
+        }
         for subscription in self.consumers.values_mut() {
             if self.quorum_queues.contains(&subscription.queue) {
                 has_quorum = true;
@@ -330,23 +351,52 @@ impl<'a> AmqpLink<'a> {
         let cancels_all =
             has_quorum && (leftovers.unacked.is_empty() || !leftovers.unsent.is_empty());
         let at_risk = self.queues_at_risk(&mut leftovers)?;
-        let ending = self.consumers.iter().filter(|(_, AmqpConsumer { queue, .. })| {
-            cancels_all || at_risk.contains(queue) || self.own_queues.contains(&queue.1)
-        });
-        let ending: Vec<_> = ending.map(|(tag, _)| tag.clone()).collect();
-        for tag in ending {
-            self.cancel(&tag, &mut leftovers).await?;
-        }
-        if cancels_all || at_risk.iter().any(|queue| self.quorum_queues.contains(queue)) {
-            // An active consumer would get its messages again, so closing requeues those.
-            let active: BTreeSet<_> = self.consumers.values().map(|active| active.number).collect();
-            leftovers.retain(|consumer| !active.contains(&consumer));
-            for tag in leftovers.unacked.keys() {
-                self.channel.basic_reject(*tag, BasicRejectOptions { requeue: true }).await?;
+        let requeues =
+            cancels_all || at_risk.iter().any(|queue| self.quorum_queues.contains(queue));
+        let mut quorum_tags = Vec::new();
+        let mut other_tags = Vec::new();
+        for (tag, AmqpConsumer { queue, .. }) in &self.consumers {
+            if cancels_all || at_risk.contains(queue) || self.own_queues.contains(&queue.1) {
+                let is_quorum = self.quorum_queues.contains(queue);
+                let tags = if is_quorum { &mut quorum_tags } else { &mut other_tags };
+                tags.push(tag.clone());
             }
-            self.send_outcome(Outcome::Unsent, leftovers.take_unsent()).await?;
+        }
+
+        // The other queues go first, so that their messages do not wait for a quorum queue.
+        for tag in &other_tags {
+            self.cancel(tag, &mut leftovers).await?;
+        }
+        if requeues {
+            self.requeue(&mut leftovers, unsubscribed).await?;
+        }
+
+        // A cancellation activates a standby consumer, so no wait may separate it from the requeueing.
+        for tag in &quorum_tags {
+            self.collect_in_flight(tag, &mut leftovers).await?;
+        }
+        for tag in &quorum_tags {
+            self.cancel(tag, &mut leftovers).await?;
+        }
+        if requeues {
+            self.requeue(&mut leftovers, BTreeSet::new()).await?;
         }
         self.close().await
+    }
+
+    /// Requeues the leftovers of the cancelled consumers that are not in `kept`, oldest first.
+    async fn requeue(
+        &mut self,
+        leftovers: &mut Leftovers,
+        mut kept: BTreeSet<ConsumerNumber>,
+    ) -> Result<(), Error> {
+        // An active consumer would get its messages again.
+        kept.extend(self.consumers.values().map(|active| active.number));
+        let mut ended = leftovers.take_except(&kept);
+        for tag in ended.unacked.keys() {
+            self.channel.basic_reject(*tag, BasicRejectOptions { requeue: true }).await?;
+        }
+        self.send_outcome(Outcome::Unsent, ended.take_unsent()).await
     }
 
     /// Closes the channel, which requeues its unsettled deliveries.
@@ -396,6 +446,7 @@ impl<'a> AmqpLink<'a> {
         for Token(tag) in deliveries {
             let Some(tag) = tag else { continue };
             self.backlogs.note_settlement(tag);
+            self.refills.note_settlement(tag);
             let requeue = match outcome {
                 Outcome::Consumed => {
                     self.channel.basic_ack(tag, BasicAckOptions::default()).await?;

@@ -1,6 +1,7 @@
 //! Converts jobs to owned AMQP operations that can be queued for the connection's task.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::mem;
 
 use bytes::Bytes;
 use lapin::BasicProperties;
@@ -84,14 +85,17 @@ impl Leftovers {
         counts
     }
 
-    /// Keeps the deliveries of the consumers for which `keep` returns `true`.
-    pub(super) fn retain(&mut self, keep: impl Fn(ConsumerNumber) -> bool) {
-        self.unacked.retain(|_, consumer| keep(*consumer));
-        self.unsent.retain(|_, consumer| keep(*consumer));
+    /// Removes and returns the deliveries of all consumers except `kept`.
+    pub(super) fn take_except(&mut self, kept: &BTreeSet<ConsumerNumber>) -> Self {
+        let is_kept = |(_, consumer): &(u64, ConsumerNumber)| kept.contains(consumer);
+        let mut taken = Self::default();
+        (self.unacked, taken.unacked) = mem::take(&mut self.unacked).into_iter().partition(is_kept);
+        (self.unsent, taken.unsent) = mem::take(&mut self.unsent).into_iter().partition(is_kept);
+        taken
     }
 
     pub(super) fn take_unsent(&mut self) -> Vec<Token> {
-        core::mem::take(&mut self.unsent).into_keys().map(|tag| Token(Some(tag))).collect()
+        mem::take(&mut self.unsent).into_keys().map(|tag| Token(Some(tag))).collect()
     }
 }
 

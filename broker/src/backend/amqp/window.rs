@@ -1,24 +1,70 @@
 //! Accounts for a consumer's prefetch window, and collects its deliveries before it is cancelled.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicUsize, Ordering};
 use core::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use futures_util::{FutureExt, StreamExt};
 use lapin::options::{BasicCancelOptions, BasicConsumeOptions, BasicQosOptions};
 use lapin::types::FieldTable;
 use lapin::{Channel, Consumer, Error};
+use stomp_proto::frame::AckMode;
 use tokio::time::{Instant, timeout_at};
 
 use super::quorum::QueueName;
 use super::step::{ConsumerNumber, Leftovers};
 
-/// How long to wait for the deliveries of a quorum queue that may be in flight, before asking the queue.
+/// How long after a refill its deliveries are awaited, before a quorum queue counts as empty or slow.
 const IN_FLIGHT_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Records each consumer's last refill: its start, or a settlement that lets RabbitMQ send another
+/// delivery. The waits of a session's consumers count from then, so they overlap.
+#[derive(Clone, Default)]
+pub(super) struct Refills(Arc<Mutex<RefillTables>>);
+
+#[derive(Default)]
+struct RefillTables {
+    /// The consumers of the deliveries that the session has taken and not settled, by delivery tag.
+    consumers: BTreeMap<u64, ConsumerNumber>,
+    times: BTreeMap<ConsumerNumber, Instant>,
+}
+
+impl Refills {
+    pub(super) fn note_consume(&self, consumer: ConsumerNumber) {
+        self.lock().times.insert(consumer, Instant::now());
+    }
+
+    pub(super) fn note_delivery(&self, consumer: ConsumerNumber, tag: u64) {
+        self.lock().consumers.insert(tag, consumer);
+    }
+
+    pub(super) fn note_settlement(&self, tag: u64) {
+        let mut tables = self.lock();
+        let Some(consumer) = tables.consumers.remove(&tag) else { return };
+        if let Some(time) = tables.times.get_mut(&consumer) {
+            *time = Instant::now();
+        }
+    }
+
+    pub(super) fn note_cancel(&self, consumer: ConsumerNumber) {
+        self.lock().times.remove(&consumer);
+    }
+
+    fn last(&self, consumer: ConsumerNumber) -> Instant {
+        self.lock().times.get(&consumer).copied().unwrap_or_else(Instant::now)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, RefillTables> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 pub(super) struct AmqpConsumer {
     pub(super) number: ConsumerNumber,
     pub(super) queue: QueueName,
+    pub(super) mode: AckMode,
     pub(super) prefetch_count: u16,
     /// The number of deliveries that have been taken from `consumer` or its clone in the session.
     pub(super) received: Arc<AtomicUsize>,
@@ -45,28 +91,54 @@ impl AmqpConsumer {
         Ok(())
     }
 
+    /// Takes the messages that RabbitMQ has begun to send, which can take long if they are large.
+    /// Returns the number of unsettled deliveries.
+    async fn collect_sent(
+        &mut self,
+        channel: &Channel,
+        leftovers: &mut Leftovers,
+    ) -> Result<usize, Error> {
+        // The answer follows those messages. The call has no effect, because each new consumer sets
+        // its own count.
+        channel.basic_qos(self.prefetch_count, BasicQosOptions::default()).await?;
+        self.collect_arrived(leftovers)?;
+        Ok(leftovers.count_of(self.number))
+    }
+
     /// Waits for the deliveries that RabbitMQ sends after recent ACKs have freed prefetch capacity.
-    /// After `basic.cancel`, it would requeue them ahead of the older ones buffered here.
+    /// After `basic.cancel`, it would requeue them ahead of the older ones that it has already sent.
     ///
     /// Nothing is in flight once the prefetch window is full. If it stays open, the queue has run
     /// empty or is slow, and AMQP does not report which.
     pub(super) async fn collect_in_flight(
         &mut self,
         channel: &Channel,
+        refills: &Refills,
         leftovers: &mut Leftovers,
     ) -> Result<(), Error> {
-        self.collect_arrived(leftovers)?;
-        let unsettled = leftovers.count_of(self.number);
-        if unsettled == 0 {
+        let window = usize::from(self.prefetch_count);
+        let unsettled = self.collect_sent(channel, leftovers).await?;
+        // In `auto` mode the whole window is often refilled at once, and its first part would arrive
+        // before the cancellation.
+        let is_streaming = self.mode == AckMode::Auto && self.received.load(Ordering::Relaxed) > 0;
+        if unsettled == 0 && !is_streaming {
             return Ok(());
         }
-        let deadline = Instant::now() + IN_FLIGHT_TIMEOUT;
-        for _ in unsettled..self.prefetch_count.into() {
+        let deadline = refills.last(self.number) + IN_FLIGHT_TIMEOUT;
+        for _ in unsettled..window {
             match timeout_at(deadline, self.consumer.next()).await {
-                Ok(Some(delivery)) => leftovers.unsent.insert(delivery?.delivery_tag, self.number),
+                Ok(Some(delivery)) => {
+                    leftovers.unsent.insert(delivery?.delivery_tag, self.number);
+                }
                 Ok(None) => break,
-                Err(_) => return self.wait_for_queue(channel, leftovers).await,
-            };
+                Err(_) => {
+                    // A slow queue matters only if there is an older delivery to overtake.
+                    if (1..window).contains(&self.collect_sent(channel, leftovers).await?) {
+                        self.wait_for_queue(channel, leftovers).await?;
+                    }
+                    break;
+                }
+            }
         }
         Ok(())
     }

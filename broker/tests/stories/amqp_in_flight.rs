@@ -1,0 +1,148 @@
+//! Ends subscriptions while RabbitMQ's deliveries are in flight. A quorum queue must keep its order,
+//! and the wait for that must not add up or affect a classic queue.
+
+use core::time::Duration;
+
+use lapin::options::QueueDeclareOptions;
+use lapin::types::FieldTable;
+use tokio::time::{sleep, timeout};
+
+use crate::amqp::{amqp, rabbitmqctl, start};
+use crate::amqp_promises::connected;
+use crate::support::{QUIET, TestBroker, Wire, header, within};
+
+/// The headers by which the broker recognises the quorum queue.
+const QUORUM: &str = "destination:/queue/a\nx-queue-type:quorum";
+const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\n\n\0";
+const DISCONNECT: &str = "DISCONNECT\nreceipt:r\n\n\0";
+/// A wait of 250 ms for each of this many subscriptions would exceed the timeout of [`within`].
+const SUBSCRIPTIONS: usize = 90;
+
+/// Sends `jobs` jobs to a quorum queue. Then checks that they arrive in order at sessions that each
+/// subscribe with `headers`, and send `ending` after their first job.
+async fn assert_short_sessions_keep_the_order(jobs: usize, headers: &str, ending: &str) {
+    // Only the SUBSCRIBE can reveal the queue's type to the workers' broker.
+    let (senders_broker, broker) = (start().await, start().await);
+    let mut sender = connected(&senders_broker).await;
+    // While the first of these arrives, the others are still in flight.
+    let body = "x".repeat(500_000);
+    for job in 0..jobs {
+        sender.request(&format!("SEND\n{QUORUM}\nn:{job}\nreceipt:r\n\n{body}\0")).await;
+    }
+    let mut expected = 0;
+    while expected < jobs {
+        let mut worker = connected(&broker).await;
+        worker.send(&format!("SUBSCRIBE\nid:0\n{headers}\n\n\0")).await;
+        let mut done = vec![worker.receive().await];
+        if let Some(id) = header(&done[0], "ack") {
+            worker.request(&format!("ACK\nid:{id}\n\n\0{ending}{DISCONNECT}")).await;
+        } else {
+            done.extend(worker.request(&format!("{ending}{DISCONNECT}")).await);
+        }
+        for job in done {
+            assert_eq!(header(&job, "n"), Some(&*expected.to_string()), "{headers:?} {ending:?}");
+            expected += 1;
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn short_auto_sessions_keep_the_order_of_a_quorum_queue() {
+    for ending in ["", UNSUBSCRIBE] {
+        assert_short_sessions_keep_the_order(24, QUORUM, ending).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn short_acknowledging_sessions_keep_the_order_of_a_quorum_queue() {
+    let headers = format!("{QUORUM}\nack:client-individual");
+    for ending in ["", UNSUBSCRIBE] {
+        assert_short_sessions_keep_the_order(10, &headers, ending).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn prefetch_of_one_keeps_the_order_of_an_unrecognised_quorum_queue() {
+    let headers = "destination:/amq/queue/a\nack:client-individual\nprefetch-count:1";
+    assert_short_sessions_keep_the_order(10, headers, "").await;
+}
+
+/// Returns a session whose subscriptions have each received one message, which drained the queue.
+async fn worker_on_drained_queue(broker: &TestBroker, mode: &str) -> Wire {
+    let mut worker = connected(broker).await;
+    for id in 0..SUBSCRIPTIONS {
+        worker.request(&format!("SUBSCRIBE\nid:{id}\n{QUORUM}\nack:{mode}\nreceipt:r\n\n\0")).await;
+    }
+    // The queue's consumers take turns.
+    worker.send(&format!("SEND\n{QUORUM}\n\n\0").repeat(SUBSCRIPTIONS)).await;
+    for _ in 0..SUBSCRIPTIONS {
+        worker.receive().await;
+    }
+    worker
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn waits_for_a_drained_quorum_queue_do_not_add_up() {
+    let broker = start().await;
+    worker_on_drained_queue(&broker, "auto").await.request(DISCONNECT).await;
+    for mode in ["auto", "client-individual"] {
+        let mut worker = worker_on_drained_queue(&broker, mode).await;
+        within(async {
+            for id in 0..SUBSCRIPTIONS {
+                worker.request(&format!("UNSUBSCRIBE\nid:{id}\nreceipt:r\n\n\0")).await;
+            }
+        })
+        .await;
+        worker.request(DISCONNECT).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn unsubscribing_from_a_drained_classic_queue_does_not_wait() {
+    let broker = start().await;
+    let mut worker = connected(&broker).await;
+    within(async {
+        for _ in 0..SUBSCRIPTIONS {
+            worker.send("SUBSCRIBE\nid:0\ndestination:/queue/b\n\n\0").await;
+            worker.send("SEND\ndestination:/queue/b\n\n\0").await;
+            worker.receive().await;
+            worker.request("UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0").await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn leaving_session_releases_a_classic_queue_before_it_waits_for_a_quorum_queue() {
+    let broker = start().await;
+    let mut worker = connected(&broker).await;
+    worker.request(&format!("SUBSCRIBE\nid:0\n{QUORUM}\nreceipt:r\n\n\0")).await;
+    worker.request("SUBSCRIBE\nid:1\ndestination:/queue/b\nreceipt:r\n\n\0").await;
+    let connection = amqp().await;
+    let channel = connection.create_channel().await.unwrap();
+    let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
+    let has_consumer = async || {
+        let queue = channel.queue_declare("b".into(), passive, FieldTable::default()).await;
+        queue.unwrap().consumer_count() > 0
+    };
+    assert!(has_consumer().await);
+
+    // Quorum queues can commit nothing now, so the session cannot finish leaving.
+    rabbitmqctl("eval 'sys:suspend(ra_log_wal).'").await;
+    worker.send(DISCONNECT).await;
+    let released = timeout(Duration::from_secs(10), async {
+        while has_consumer().await {
+            sleep(QUIET / 10).await;
+        }
+    })
+    .await;
+    rabbitmqctl("eval 'sys:resume(ra_log_wal).'").await;
+    assert!(released.is_ok(), "the classic queue still had its consumer");
+    worker.request("").await;
+}
