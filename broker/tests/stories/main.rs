@@ -24,6 +24,8 @@ mod amqp_last_frames;
 mod amqp_limits;
 mod amqp_load;
 mod amqp_logins;
+#[cfg(target_os = "linux")]
+mod amqp_memory;
 mod amqp_promises;
 #[cfg(unix)]
 mod amqp_refused_subscribe;

@@ -126,6 +126,9 @@ pub(super) struct Publish {
 const OVERHEAD: usize = 1 << 10;
 /// The approximate overhead of a header or argument, in bytes.
 const ENTRY: usize = 128;
+/// A body up to this length is copied. It can be a small part of its read buffer, all of which it
+/// would keep allocated while it waits.
+const SMALL_LEN: usize = 64 << 10;
 
 impl AmqpStep {
     /// Estimates the memory that the step holds, in bytes.
@@ -242,7 +245,10 @@ fn step(
             let is_best_effort = is_best_effort(message, &exchange);
             let exchange = short(&exchange)?;
             let key = short(&key)?;
-            let body = message.body.clone();
+            let body = match message.body.len() {
+                ..=SMALL_LEN => Bytes::copy_from_slice(message.body),
+                _ => message.body.clone(),
+            };
             let bytes = message_bytes(message);
             let properties = Box::new(properties);
             Some(AmqpStep::Publish(Publish {
