@@ -36,8 +36,8 @@ pub struct MemoryLimits {
     pub max_queues: usize,
     /// The maximum number of bindings between exchanges and queues. Default: 65,536.
     pub max_bindings: usize,
-    /// The maximum number of unacknowledged messages for a subscription without `prefetch-count`.
-    /// Default: 1,000.
+    /// The maximum number of unacknowledged messages for a subscription whose session has sent no
+    /// `prefetch-count`. Default: 1,000.
     pub prefetch_count: u16,
 }
 

@@ -60,9 +60,9 @@ pub use limits::MemoryLimits;
 /// * *Blocked:* it has a full outbox or an exhausted prefetch. Its backlog is kept within
 ///   `max_queue_len`. Above half of `max_len`, a backlog of more than 1/32 of `max_len` is cut to the
 ///   queue's share.
-/// * *Stalled:* it has consumed nothing for a second, or a quarter of `max_wait` if that is less, while
-///   senders waited. Until it has caught up, a sender that lacks memory for any destination cuts its
-///   backlog to the queue's share.
+/// * *Stalled:* while senders waited, it did not consume all messages that it held within a second,
+///   or a quarter of `max_wait` if that is less. Until it has caught up, a sender that lacks memory for
+///   any destination cuts its backlog to the queue's share.
 ///
 /// Unacknowledged messages cannot be dropped. Above half of `max_len`, those of an exclusive queue may
 /// therefore take only 1/16 of the memory that is free below three quarters, plus one message.
