@@ -8,7 +8,7 @@ use cpu_time::ThreadTime;
 use memchr::memmem::Finder;
 use tokio::sync::oneshot;
 
-use crate::loops::{BODY, Loop, QUEUE, WINDOW};
+use crate::loops::{Loop, QUEUE, WINDOW};
 
 /// Serves one connection on a new thread.
 ///
@@ -47,10 +47,8 @@ fn serve(socket: &TcpStream, kind: Loop, count: usize) -> io::Result<()> {
             b"SEND" => completed += 1,
             b"ACK" => (completed, credit) = (completed + 1, credit + 1),
             b"SUBSCRIBE" => {
-                let (id, len) = (header(&frame, &id).unwrap(), BODY.len());
-                message_start = format!(
-                    "MESSAGE\nsubscription:{id}\ndestination:{QUEUE}\ncontent-length:{len}\n"
-                );
+                let id = header(&frame, &id).unwrap();
+                message_start = format!("MESSAGE\nsubscription:{id}\ndestination:{QUEUE}\n");
                 (completed, credit) = if kind == Loop::Ack { (0, WINDOW) } else { (count, count) };
             }
             other => panic!("unexpected frame or end of stream: \"{}\"", other.escape_ascii()),
@@ -59,8 +57,10 @@ fn serve(socket: &TcpStream, kind: Loop, count: usize) -> io::Result<()> {
             write!(output, "RECEIPT\nreceipt-id:{id}\n\n\0")?;
         }
         while delivered < credit.min(count) {
-            write!(output, "{message_start}message-id:{delivered}\nack:{delivered}\n\n")?;
-            output.write_all(&BODY)?;
+            let body = kind.body(delivered);
+            write!(output, "{message_start}content-length:{}\n", body.len())?;
+            write!(output, "message-id:{delivered}\nack:{delivered}\n\n")?;
+            output.write_all(body)?;
             output.write_all(b"\0")?;
             delivered += 1;
         }

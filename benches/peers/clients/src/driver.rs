@@ -9,7 +9,8 @@ use stomp_tokio::{AckMode, Driver};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use crate::loops::{BODY, Connection, LOGIN, Loop, QUEUE};
+use crate::bodies::BODY;
+use crate::loops::{Connection, LOGIN, Loop, QUEUE};
 
 type TcpDriver = Driver<Client<Instant>, ByteStream<TcpStream>>;
 
@@ -19,8 +20,7 @@ pub(crate) async fn run(address: &str, kind: Loop, count: usize) -> Connection {
     let mut driver = Driver::tcp(Client::new(config, Instant::now()).unwrap(), socket).unwrap();
     assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
     match kind {
-        Loop::Next => receive(&mut driver, AckMode::Auto, count).await,
-        Loop::Ack => receive(&mut driver, AckMode::ClientIndividual, count).await,
+        Loop::Next(_) | Loop::Ack => receive(&mut driver, kind, count).await,
         Loop::NoReceipt => send(&mut driver, count).await,
         Loop::Confirmed | Loop::Start | Loop::OneByOne => {
             send_confirmed(&mut driver, kind.window(), count).await;
@@ -30,13 +30,14 @@ pub(crate) async fn run(address: &str, kind: Loop, count: usize) -> Connection {
     Box::new(driver)
 }
 
-async fn receive(driver: &mut TcpDriver, mode: AckMode, count: usize) {
+async fn receive(driver: &mut TcpDriver, kind: Loop, count: usize) {
+    let mode = if kind == Loop::Ack { AckMode::ClientIndividual } else { AckMode::Auto };
     driver.session().subscribe(&SubscribeRequest::new(QUEUE).ack_mode(mode)).unwrap();
-    for _ in 0..count {
+    for number in 0..count {
         let Some(Event::Message(message)) = driver.next_event().await else {
             panic!("expected a MESSAGE");
         };
-        assert_eq!(message.body().len(), BODY.len());
+        assert_eq!(message.body().len(), kind.body(number).len());
         if mode != AckMode::Auto {
             driver.session().ack(&message.token().unwrap()).unwrap();
         }

@@ -8,7 +8,8 @@ use async_stomp::{FromServer, Message, ToServer};
 use futures_util::{FutureExt, SinkExt, StreamExt, stream};
 use tokio::sync::{mpsc, oneshot};
 
-pub(crate) const BODY: [u8; 100] = [b'x'; 100];
+use crate::bodies::{BODY, Bodies};
+
 pub(crate) const QUEUE: &str = "/queue/a";
 /// The login and the passcode.
 pub(crate) const LOGIN: &str = "guest";
@@ -18,7 +19,7 @@ pub(crate) const WINDOW: usize = 1000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loop {
     /// Receives in `auto` mode.
-    Next,
+    Next(Bodies),
     /// Receives and acknowledges each message, with a prefetch of [`WINDOW`].
     Ack,
     /// Sends without receipts, and awaits each call.
@@ -44,8 +45,15 @@ pub(crate) enum Style {
 
 pub(crate) type Job = (&'static str, Loop, Style);
 
-pub(crate) const JOBS: [Job; 9] = [
-    ("next", Loop::Next, Style::Usual),
+const NEXT: Job = ("next", Loop::Next(Bodies::Fixed(BODY.len())), Style::Usual);
+
+pub(crate) const JOBS: [Job; 14] = [
+    NEXT,
+    ("next-1kB", Loop::Next(Bodies::Fixed(1000)), Style::Usual),
+    ("next-30kB", Loop::Next(Bodies::Fixed(30_000)), Style::Usual),
+    ("next-100kB", Loop::Next(Bodies::Fixed(100_000)), Style::Usual),
+    ("next-1MB", Loop::Next(Bodies::Fixed(1_000_000)), Style::Usual),
+    ("next-mix", Loop::Next(Bodies::Mix), Style::Usual),
     ("ack", Loop::Ack, Style::Usual),
     ("ack-unbatched", Loop::Ack, Style::Unbatched),
     ("no-receipt", Loop::NoReceipt, Style::Usual),
@@ -57,12 +65,29 @@ pub(crate) const JOBS: [Job; 9] = [
 ];
 
 /// On a real broker, the first job fills the queue that the second one empties.
-pub(crate) const BROKER_JOBS: [Job; 2] =
-    [("confirmed", Loop::Confirmed, Style::Usual), ("next", Loop::Next, Style::Usual)];
+pub(crate) const BROKER_JOBS: [Job; 2] = [("confirmed", Loop::Confirmed, Style::Usual), NEXT];
 
 impl Loop {
     pub(crate) fn window(self) -> usize {
         if self == Self::OneByOne { 1 } else { WINDOW }
+    }
+
+    /// Returns the body of the message with this number.
+    pub(crate) fn body(self, number: usize) -> &'static [u8] {
+        match self {
+            Self::Next(bodies) => bodies.get(number),
+            _ => &BODY,
+        }
+    }
+
+    /// Returns the number of messages in a round, unless the command line sets it.
+    pub(crate) fn default_count(self) -> usize {
+        match self {
+            Self::Next(Bodies::Fixed(len)) => (300_000_000 / len).min(100_000),
+            Self::Next(Bodies::Mix) => 3000,
+            Self::OneByOne => 10_000,
+            _ => 100_000,
+        }
     }
 }
 
@@ -117,16 +142,16 @@ async fn ours(address: &str, kind: Loop, count: usize) -> Connection {
     let client = stomp_tokio::Client::connect(&url).await.unwrap();
     let send = || client.send(QUEUE).body(BODY.to_vec());
     match kind {
-        Loop::Next | Loop::Ack => {
+        Loop::Next(_) | Loop::Ack => {
             let mut request = client.subscribe(QUEUE);
             if kind == Loop::Ack {
                 let mode = stomp_tokio::AckMode::ClientIndividual;
                 request = request.ack_mode(mode).prefetch(WINDOW as u16);
             }
             let mut messages = request.await.unwrap();
-            for _ in 0..count {
+            for number in 0..count {
                 let message = messages.next().await.unwrap();
-                assert_eq!(message.body().len(), BODY.len());
+                assert_eq!(message.body().len(), kind.body(number).len());
                 if kind == Loop::Ack {
                     message.ack().await.unwrap();
                 }
@@ -165,14 +190,14 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
     let client = iridium_stomp::Connection::connect(address, LOGIN, LOGIN, "0,0").await.unwrap();
     let frame = || Frame::new("SEND").header("destination", QUEUE).set_body(BODY);
     match kind {
-        Loop::Next | Loop::Ack => {
+        Loop::Next(_) | Loop::Ack => {
             let mode = if kind == Loop::Ack { AckMode::ClientIndividual } else { AckMode::Auto };
             // It does not stop reading, and by default ends a subscription that is 1,024 behind.
             let options = iridium_stomp::SubscriptionOptions::new().overflow_limit(count);
             let mut messages = client.subscribe_with_options(QUEUE, mode, options).await.unwrap();
-            for _ in 0..count {
+            for number in 0..count {
                 let message = messages.next().await.unwrap();
-                assert_eq!(message.body.len(), BODY.len());
+                assert_eq!(message.body.len(), kind.body(number).len());
                 if kind == Loop::Ack {
                     messages.ack_frame(&message).await.unwrap();
                 }
@@ -207,11 +232,11 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
 async fn async_stomp(address: &str, kind: Loop, style: Style, count: usize) -> Connection {
     let mut client = connect_async_stomp(address).await;
     match kind {
-        Loop::Next | Loop::Ack => {
+        Loop::Next(_) | Loop::Ack => {
             let ack = (kind == Loop::Ack).then_some(async_stomp::AckMode::ClientIndividual);
             let request = ToServer::Subscribe { destination: QUEUE.into(), id: "1".into(), ack };
             client.send(request.into()).await.unwrap();
-            for _ in 0..count {
+            for number in 0..count {
                 let next = match client.next().now_or_never() {
                     Some(next) => next,
                     None => {
@@ -224,7 +249,7 @@ async fn async_stomp(address: &str, kind: Loop, style: Style, count: usize) -> C
                 let FromServer::Message { ack: id, body: Some(body), .. } = message else {
                     panic!("expected a MESSAGE");
                 };
-                assert_eq!(body.len(), BODY.len());
+                assert_eq!(body.len(), kind.body(number).len());
                 if kind == Loop::Ack {
                     let id = id.unwrap();
                     client.feed(ToServer::Ack { id, transaction: None }.into()).await.unwrap();

@@ -1,5 +1,6 @@
 //! Measures the everyday loops of three async clients against a minimal broker on loopback.
 
+mod bodies;
 mod broker;
 mod driver;
 mod loops;
@@ -21,13 +22,16 @@ Prints messages per second as a Markdown table: the median of the rounds.
               next loop; the login is guest, and the queue must be empty and unused
   --cpu       divide by the client's CPU time instead of the elapsed time
   --rounds N  rounds per job (default: 5)
-  --count N   messages per round (default: 100000, or 10000 for one-by-one)
+  --count N   messages per round (default: 100000 but at most about 300 MB, or 10000 for
+              one-by-one)
   FILTER      run the jobs whose name contains it, for example current-thread/ack/
 
 A job is named RUNTIME/LOOP/CLIENT:
   RUNTIME     current-thread, multi-thread
   LOOP        next, ack, ack-unbatched, no-receipt, no-receipt-unbatched, confirmed,
-              confirmed-results, start, one-by-one
+              confirmed-results, start, one-by-one: with bodies of 100 bytes
+              next-1kB, next-30kB, next-100kB, next-1MB: with larger bodies
+              next-mix: with log-uniform sizes from 100 bytes to 1 MB
   CLIENT      stomp-tokio-driver, async-stomp, stomp-tokio-client, iridium-stomp";
 
 /// A round that takes longer has stalled or lost messages.
@@ -140,7 +144,7 @@ fn measure(
     style: Style,
     options: &Options,
 ) -> Option<f64> {
-    let count = options.count.unwrap_or(if kind == Loop::OneByOne { 10_000 } else { 100_000 });
+    let count = options.count.unwrap_or(kind.default_count());
     let (address, broker_done) = match &options.broker {
         Some(address) => {
             std::thread::sleep(BROKER_PAUSE);
@@ -171,7 +175,11 @@ fn median(mut rates: Vec<f64>) -> Option<f64> {
 }
 
 fn print_row(runtime: &str, name: &str, rates: [Option<f64>; 4]) {
-    let cells = rates.map(|rate| rate.map_or("—".into(), |rate| format!("{:.0} k", rate / 1e3)));
+    let cells = rates.map(|rate| match rate {
+        Some(rate) if rate < 1e5 => format!("{:.2} k", rate / 1e3),
+        Some(rate) => format!("{:.0} k", rate / 1e3),
+        None => "—".into(),
+    });
     let [driver, async_stomp, client, iridium] = rates;
     let pairs = [driver.zip(async_stomp), client.zip(iridium), client.zip(async_stomp)];
     let ratios =
