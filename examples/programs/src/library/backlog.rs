@@ -1,29 +1,40 @@
-//! The replies that the stream has not returned yet. They accumulate only as the connection ends.
+//! The replies that are decoded, and that the stream has not returned yet.
 
 use std::collections::VecDeque;
 
 use super::error::Error;
 use super::messages::Reply;
 
-/// The most bytes of messages to keep. Receipts do not count, because the session bounds their number.
+/// The most bytes of messages to keep. Receipts do not count, because their number is bounded.
 const MAX_LEN: usize = 16 << 20;
 
 #[derive(Default)]
 pub(super) struct Backlog {
     replies: VecDeque<Result<Reply, Error>>,
     len: usize,
+    receipts: usize,
 }
 
 impl Backlog {
     pub(super) fn push(&mut self, reply: Result<Reply, Error>) {
         self.len += message_len(&reply);
+        if let Ok(Reply::Receipt(_)) = reply {
+            self.receipts += 1;
+        }
         self.replies.push_back(reply);
     }
 
     pub(super) fn pop(&mut self) -> Option<Result<Reply, Error>> {
         let reply = self.replies.pop_front()?;
         self.len -= message_len(&reply);
+        if let Ok(Reply::Receipt(_)) = reply {
+            self.receipts -= 1;
+        }
         Some(reply)
+    }
+
+    pub(super) fn receipts(&self) -> usize {
+        self.receipts
     }
 
     pub(super) fn is_empty(&self) -> bool {

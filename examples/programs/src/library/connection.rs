@@ -32,8 +32,11 @@ pub struct Options<'a> {
 
 /// A connection to a broker.
 ///
-/// A refused request leaves it usable. An error in the stream is the last item. A send that finds
-/// the broker silent or gone ends the connection, and fails with that error too.
+/// A refused request leaves it usable. An error in the stream is the last item, and the next send
+/// fails too. If you subscribe, keep reading: an unread message hides an ERROR that follows it.
+///
+/// If you retry refused requests after `split`, use `send`. An error of `feed` can belong to the
+/// previous request, and both are dropped.
 ///
 /// To shut down, **keep this order**:
 ///
@@ -95,7 +98,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Stream for Connection<T> {
         wakers.reader.register(cx.waker());
         self.shared.poll(|state, cx| {
             while state.backlog.is_empty() {
-                let Some(event) = ready!(state.driver.poll_event(cx)) else { break };
+                let Some(event) = ready!(state.poll_event(cx)) else { break };
                 state.handle(event);
                 if state.is_closed {
                     // A flush or close that is waiting now has its result.
@@ -116,8 +119,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Sink<Request> for Connection<T> {
     }
 
     fn start_send(self: Pin<&mut Self>, request: Request) -> Result<(), Error> {
-        let State { driver, ids, .. } = &mut *self.shared.state.lock().unwrap();
-        ids.queue(driver.session(), request)?;
+        self.shared.state.lock().unwrap().queue(request)?;
         // The driver does not notice new output by itself.
         self.shared.wakers.background.wake();
         Ok(())

@@ -14,7 +14,7 @@ pub enum Error {
     DuplicateId,
     /// The destination is empty, or a header is reserved or cannot be sent in this STOMP version.
     Invalid,
-    /// There are too many subscriptions, pending receipts, unwritten bytes or unread messages.
+    /// There are too many subscriptions, unwritten bytes, or unread receipts or messages.
     Busy,
     /// The broker sent an ERROR, which ended the connection.
     Broker {

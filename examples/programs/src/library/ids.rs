@@ -199,6 +199,12 @@ impl Ids {
 
 // From the session to the caller.
 impl Ids {
+    /// Returns whether the event is a message of a subscription that has not ended.
+    pub(super) fn is_subscribed_to(&self, event: &Event) -> bool {
+        let Event::Message(message) = event else { return false };
+        message.subscription().is_some_and(|handle| self.subscriptions.contains_key(&handle))
+    }
+
     /// Returns the stream's item for an event, if it has one.
     pub(super) fn reply(&mut self, client: &Client, event: Event) -> Option<Result<Reply, Error>> {
         match event {

@@ -35,8 +35,8 @@ pub enum Command {
     Commit { transaction: String },
     /// Discards a transaction.
     Abort { transaction: String },
-    /// Ends the session. Keep the [order of closing](super::Connection), and read the stream to its
-    /// end for the result.
+    /// Ends the session. Keep the [order of closing](super::Connection): closing the sink returns
+    /// the result.
     Disconnect,
 }
 

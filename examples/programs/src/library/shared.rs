@@ -52,7 +52,12 @@ pub(super) async fn keep_alive<T: AsyncRead + AsyncWrite + Unpin>(shared: Arc<Sh
         shared.wakers.background.register(cx.waker());
         shared.poll(|state, cx| {
             // With events paused and no work, the only activity is `Ending`.
-            let activity = ready!(state.driver.poll_activity(cx, true, |_| Poll::<()>::Pending));
+            let polled = state.driver.poll_activity(cx, true, |_| Poll::<()>::Pending);
+            if polled.is_pending() && state.decode_input() {
+                // The halves may be waiting for the result, and the driver can read again.
+                cx.waker().wake_by_ref();
+            }
+            let activity = ready!(polled);
             let Some(Activity::Ending(reason)) = activity else { return Poll::Ready(false) };
             state.note_ending(reason.into());
             Poll::Ready(true)

@@ -1,8 +1,10 @@
 //! The state that the tasks share, and how the writing half learns that the connection has ended.
 
+use std::mem;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use stomp_proto::Limits;
 use stomp_proto::client::Event;
 use stomp_tokio::Driver;
 use stomp_tokio::transport::ByteStream;
@@ -12,6 +14,7 @@ use tokio::time::Instant;
 use super::backlog::Backlog;
 use super::error::Error;
 use super::ids::{Client, Ids};
+use super::messages::{Command, Request};
 
 /// Requests share a write until this many bytes are queued.
 const BATCH_LEN: usize = 16 << 10;
@@ -20,15 +23,23 @@ const BATCH_LEN: usize = 16 << 10;
 /// background task then writes nothing, not even heart-beats.
 const BATCH_TIME: Duration = Duration::from_millis(1);
 
-/// With this many receipts pending, each request is flushed. Otherwise a burst would outrun the
-/// reader, and reach the session's limit of 65,536.
+/// The most receipts that the caller has requested and not read yet.
+const MAX_UNREAD_RECEIPTS: usize = Limits::CLIENT.max_pending_receipts;
+
+/// With this many receipts unread, each request is flushed. Otherwise a burst would outrun the
+/// reader, and reach that limit.
 const MAX_BATCHED_RECEIPTS: usize = 16_384;
 
 pub(super) struct State<T> {
     pub(super) driver: Driver<Client, ByteStream<T>>,
-    pub(super) ids: Ids,
+    ids: Ids,
     pub(super) backlog: Backlog,
     pub(super) is_closed: bool,
+    /// The message at which `decode_input` has stopped. It is translated only when it is read,
+    /// because its subscription may end before that.
+    next_message: Option<Event>,
+    /// Whether `decode_input` has closed the session, and no send has reported that yet.
+    must_report_error: bool,
     flushed_at: Instant,
     /// Why the connection is ending, and how many bytes had arrived by then.
     ending: Option<(Error, u64)>,
@@ -43,9 +54,18 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
             ids: Ids::default(),
             backlog: Backlog::default(),
             is_closed: false,
+            next_message: None,
+            must_report_error: false,
             flushed_at: Instant::now(),
             ending: None,
             error: None,
+        }
+    }
+
+    pub(super) fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<Event>> {
+        match self.next_message.take() {
+            Some(message) => Poll::Ready(Some(message)),
+            None => self.driver.poll_event(cx),
         }
     }
 
@@ -58,12 +78,61 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
         }
     }
 
+    /// Decodes up to the next message of a subscription. Returns whether it made progress.
+    pub(super) fn decode_input(&mut self) -> bool {
+        // A timeout takes effect only when the caller is back, because the broker may recover.
+        if self.is_closed || self.is_ending() {
+            return false;
+        }
+        let inbox_len = self.inbox_len();
+        while !self.is_closed && !self.backlog.is_full() {
+            let next = self.next_message.take();
+            let next = next.or_else(|| self.driver.session().poll_event(Instant::now()));
+            let Some(event) = next else { break };
+            if self.ids.is_subscribed_to(&event) {
+                self.next_message = Some(event);
+                break;
+            }
+            self.handle(event);
+        }
+        self.must_report_error = self.is_closed;
+        self.is_closed || self.inbox_len() < inbox_len
+    }
+
+    fn inbox_len(&mut self) -> usize {
+        let (inbox, _) = self.driver.session().buffers();
+        inbox.len()
+    }
+
+    /// Fails once with the error that `decode_input` found, unless the stream has returned it.
+    fn report_error(&mut self) -> Result<(), Error> {
+        let must_report = mem::take(&mut self.must_report_error) && !self.backlog.is_empty();
+        match &self.error {
+            Some(error) if must_report => Err(error.clone()),
+            _ => Ok(()),
+        }
+    }
+
+    fn unread_receipts(&self) -> usize {
+        self.ids.pending_receipts() + self.backlog.receipts()
+    }
+
+    pub(super) fn queue(&mut self, request: Request) -> Result<(), Error> {
+        self.report_error()?;
+        // The session's limit does not cover the receipts in the backlog.
+        let is_full = !self.is_closed && self.unread_receipts() >= MAX_UNREAD_RECEIPTS;
+        if is_full && request.receipt.is_some() && !matches!(request.command, Command::Disconnect) {
+            return Err(Error::Busy);
+        }
+        self.ids.queue(self.driver.session(), request)
+    }
+
     pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
         ready!(self.poll_ending(cx))?;
         if self.is_closed
             || self.driver.session().outbox().len() >= BATCH_LEN
             || self.flushed_at.elapsed() >= BATCH_TIME
-            || self.ids.pending_receipts() >= MAX_BATCHED_RECEIPTS
+            || self.unread_receipts() >= MAX_BATCHED_RECEIPTS
         {
             return self.poll_flush(cx);
         }
@@ -71,6 +140,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
     }
 
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        self.report_error()?;
         while let Err(error) = ready!(self.driver.poll_flush(cx)) {
             if self.is_closed {
                 return Poll::Ready(Err(error.into()));
@@ -97,7 +167,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
         if self.backlog.is_full() {
             return Poll::Ready(Err(Error::Busy));
         }
-        let event = ready!(self.driver.poll_event(cx)).ok_or(Error::Closed)?;
+        let event = ready!(self.poll_event(cx)).ok_or(Error::Closed)?;
         self.handle(event);
         // The reader may be waiting for this reply.
         cx.waker().wake_by_ref();

@@ -140,8 +140,8 @@ async fn waiting_writer_fails_as_soon_as_the_reader_finds_an_error() {
     let filler = 1024 - "SEND\ndestination:/q\ncontent-length:999\n\n\0".len();
     sink.send(send(vec![b'x'; filler], None).into()).await.unwrap();
     let writer = tokio::spawn(async move { sink.send(send("x", None).into()).await });
-    broker.write("ERROR\nmessage:no\n\n\0").await;
     sleep(SECOND).await;
+    broker.write("ERROR\nmessage:no\n\n\0").await;
     let start = Instant::now();
     assert!(matches!(stream.next().await, Some(Err(Error::Broker { .. }))));
     assert_eq!(expect_wake(writer).await.unwrap(), Err(Error::Closed));

@@ -203,3 +203,13 @@ async fn failed_handshake_is_reported_by_kind() {
         assert_eq!(Connection::open(near, OPTIONS).await.err(), Some(expected));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn ack_id_of_an_earlier_connection_is_unknown() {
+    let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+    let [old, ..] = receive(&mut connection, &mut broker, "s", Ack::Individual).await;
+    drop(connection);
+    let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+    receive(&mut connection, &mut broker, "s", Ack::Individual).await;
+    assert_eq!(connection.send(ack(old, None).into()).await, Err(Error::UnknownId));
+}

@@ -6,6 +6,7 @@ mod halves;
 mod ids;
 mod program;
 mod sending;
+mod unread;
 
 use std::time::Duration;
 
