@@ -112,6 +112,27 @@ fn sensor_continues_when_the_broker_declines_heart_beats() {
     assert!(sensor.turn(Millis(100_000), &mut network).is_some());
 }
 
+#[test]
+fn sensor_sends_a_waiting_value_after_a_reconnect() {
+    // The value is measured before a failed handshake, or after the end of a session.
+    for sent in [&[][..], &[CONNECTED]] {
+        let (mut sensor, mut network) = after_receiving(sent, Reads::All);
+        network.has_ended = true;
+        let now = finish(&mut sensor, &mut network);
+        if !sent.is_empty() {
+            sensor.measure(21);
+            assert_eq!(sensor.turn(now, &mut network), None);
+        }
+
+        sensor.client.reconnect(ClientConfig::new("hub").limits(limits()), now).unwrap();
+        network.has_ended = false;
+        network.incoming.extend(CONNECTED.bytes());
+        sensor.turn(now, &mut network);
+        let requests: Vec<_> = sensor.client.unconfirmed().map(|request| request.sent).collect();
+        assert_eq!(requests, [stomp_proto::client::Sent::Written], "{sent:?}");
+    }
+}
+
 /// A sensor with a value to send, whose broker has sent this.
 fn after_receiving(sent: &[&str], reads: Reads) -> (Sensor, Network) {
     let mut sensor = Sensor::new(Millis(0)).unwrap();

@@ -40,6 +40,15 @@ fn worker_acknowledges_and_disconnects_only_after_the_receipts() {
     assert_eq!(reply(&ORDER.replace('7', "9")), "", "a late order stays with the broker");
 }
 
+#[test]
+fn worker_keeps_no_receipt_id_or_token_of_a_closed_session() {
+    let (mut client, mut worker) = after_receiving(&[CONNECTED, ORDER]);
+    assert_eq!(worker.answered.len(), 1);
+    client.handle_lost();
+    finish(&mut client, &mut worker, Duration::ZERO);
+    assert!(worker.answered.is_empty());
+}
+
 /// Orders never stop arriving. The worker leaves in the first gap that exceeds its two round trips.
 #[test]
 fn worker_repeats_no_order_while_orders_keep_arriving() {

@@ -4,7 +4,7 @@ use core::ops::Add;
 use core::time::Duration;
 
 use stomp_proto::bytes::Buf;
-use stomp_proto::client::{Event, ReceiptId, SendRequest};
+use stomp_proto::client::{Event, SendRequest};
 use stomp_proto::codec::Limits;
 use stomp_proto::{
     Client, ClientConfig, CloseReason, HeartBeat, Io, UsageError,
@@ -37,7 +37,7 @@ trait Wire {
 struct Sensor {
     client: Client<Millis>,
     /// The measured value, until it is sent.
-    value: Option<(u32, ReceiptId)>,
+    value: Option<u32>,
     confirmed: u32,
     end: Option<CloseReason>,
 }
@@ -54,7 +54,7 @@ impl Sensor {
     }
 
     fn measure(&mut self, value: u32) {
-        self.value = Some((value, self.client.next_receipt()));
+        self.value = Some(value);
     }
 
     /// Handles events, reads and writes, without blocking. Returns the latest time for the next
@@ -90,7 +90,12 @@ impl Sensor {
 
     /// Sends the value, or keeps it if the session is not connected or its outbox is full.
     fn send(&mut self) {
-        let Some((value, receipt)) = self.value else { return };
+        let Some(value) = self.value else { return };
+        if self.client.version().is_none() {
+            return;
+        }
+        // A receipt id is valid for one session, so a value that waits must not keep one.
+        let receipt = self.client.next_receipt();
         let body = value.to_be_bytes().to_vec();
         let request = SendRequest::new("/queue/values").body(body).receipt(receipt);
         if self.client.send(&request).is_ok() {

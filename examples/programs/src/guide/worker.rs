@@ -52,7 +52,11 @@ impl Worker {
                 }
             }
             Event::Connected(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
-            Event::Closed(reason) => self.end = Some(reason),
+            Event::Closed(reason) => {
+                // Receipt ids and tokens are valid for one session.
+                self.answered.clear();
+                self.end = Some(reason);
+            }
         }
         Ok(())
     }
