@@ -123,6 +123,7 @@ async fn relay(
     let mut routes = Routes::default();
     let mut request = None;
     let mut message = None;
+    let mut is_broker_lost = false;
     loop {
         let has_request = request.is_some();
         let has_message = message.is_some();
@@ -145,12 +146,19 @@ async fn relay(
                 Activity::Event(client::Event::Closed(reason)) => {
                     return routes.close(client.session(), broker.session(), &reason);
                 }
-                Activity::Event(client::Event::Message(event)) => message = Some(event),
+                Activity::Event(client::Event::Message(event)) if !is_broker_lost => {
+                    message = Some(event);
+                }
                 Activity::Event(client::Event::Receipt(id)) => {
                     routes.confirm(client.session(), broker.session(), id)?;
                 }
                 Activity::Work(event) => routes.request(client.session(), broker.session(), event)?,
                 Activity::Event(_) | Activity::Ending(CloseReason::Eof) => {}
+                // Skip the remaining messages, because receipts and an ERROR may follow them.
+                Activity::Ending(CloseReason::Lost) => {
+                    is_broker_lost = true;
+                    message = None;
+                }
                 Activity::Ending(reason) => return Err(format!("broker: {reason}").into()),
             },
             () = expiry(routes.held_until) => routes.send_disconnect(broker.session()),
@@ -347,7 +355,11 @@ impl Routes {
     }
 
     /// Confirms the client's DISCONNECT only if the broker has confirmed ours, and every request.
-    fn close(self, client: &mut Server, broker: &Client, reason: &CloseReason) -> Result<()> {
+    fn close(mut self, client: &mut Server, broker: &Client, reason: &CloseReason) -> Result<()> {
+        if let CloseReason::Error { receipt: Some(id), .. } = reason {
+            // Our ERROR names the refused request too, so that the client does not repeat it.
+            client.fail(self.receipts.remove(id), &ErrorResponse::new(format!("broker: {reason}")));
+        }
         if broker.is_disconnect_confirmed() && !self.receipts.is_empty() {
             return Err(format!("broker: {} receipts are missing", self.receipts.len()).into());
         }

@@ -14,7 +14,7 @@ use crate::endings::peers::{Connection, Output};
 use crate::gateway::{header, serve};
 use crate::quorum::worker;
 
-type Peer = Connection<WriteHalf<DuplexStream>>;
+pub(crate) type Peer = Connection<WriteHalf<DuplexStream>>;
 
 const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:a\n\n\0";
 const DISCONNECT: &str = "DISCONNECT\nreceipt:last\n\n\0";
@@ -162,7 +162,7 @@ async fn disconnect_waits_for_receipts_once_the_last_auto_subscription_has_ended
 }
 
 /// Starts a gateway. Returns its client and its broker, both connected.
-async fn start() -> (Peer, Peer) {
+pub(crate) async fn start() -> (Peer, Peer) {
     let (client, near) = duplex(16 << 10);
     let (far, broker) = duplex(16 << 10);
     tokio::spawn(serve(near, far));
@@ -176,7 +176,12 @@ async fn start() -> (Peer, Peer) {
 }
 
 /// Returns the id that the subscription has at the broker.
-async fn subscribe(client: &mut Peer, broker: &mut Peer, id: &str, mode: &str) -> String {
+pub(crate) async fn subscribe(
+    client: &mut Peer,
+    broker: &mut Peer,
+    id: &str,
+    mode: &str,
+) -> String {
     let frame = format!("SUBSCRIBE\nid:{id}\ndestination:/q\nack:{mode}\n\n\0");
     client.output.write_frame(&frame).await;
     header(&expect(broker, "SUBSCRIBE").await, "id").unwrap().to_owned()
@@ -186,17 +191,17 @@ async fn next(peer: &mut Peer) -> Option<String> {
     timeout(PAUSE, peer.frames.next()).await.ok().map(|frame| frame.expect("the gateway closed"))
 }
 
-async fn expect(peer: &mut Peer, start: &str) -> String {
+pub(crate) async fn expect(peer: &mut Peer, start: &str) -> String {
     let frame = next(peer).await.expect(start);
     assert!(frame.starts_with(start), "expected {start:?}, got {frame:?}");
     frame
 }
 
-fn message(subscription: &str, name: &str) -> String {
+pub(crate) fn message(subscription: &str, name: &str) -> String {
     let ids = format!("subscription:{subscription}\nmessage-id:{name}\nack:{name}");
     format!("MESSAGE\n{ids}\ndestination:/q\nname:{name}\n\n\0")
 }
 
-fn receipt_for(frame: &str) -> String {
+pub(crate) fn receipt_for(frame: &str) -> String {
     format!("RECEIPT\nreceipt-id:{}\n\n\0", header(frame, "receipt").expect(frame))
 }

@@ -7,6 +7,7 @@ mod client;
 mod codec;
 mod endings;
 mod gateway;
+mod gateway_ids;
 mod gateway_limits;
 mod gateway_unsubscribe;
 mod hello;
