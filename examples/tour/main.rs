@@ -83,6 +83,8 @@ impl<'a> Connection<'a> {
         let mut server = ServerConfig::default();
         // The strict dialect makes the differences between versions visible.
         server = server.dialect(Dialect::SPEC);
+        // Each session needs its own prefix. If clients outlive the process, make it random.
+        server = server.message_id_prefix(format!("v{version}-"));
         let now = Duration::ZERO;
         Ok(Self {
             client: Client::new(client, now)?,

@@ -94,7 +94,8 @@ fn messages_wait_when_their_consumer_never_reads() {
     let now = Duration::ZERO;
     let config = ServerConfig::new().limits(Limits { max_outbox_len: 1000, ..Limits::SERVER });
     let mut broker = Broker::default();
-    broker.sessions.extend([Server::new(config, now), Server::new(ServerConfig::default(), now)]);
+    broker.open(config, now);
+    broker.open(ServerConfig::default(), now);
     broker.sessions[0].receive([CONNECT, SUBSCRIBE].concat().as_bytes());
     act(&mut broker, now, false);
     broker.turn(1, now, CONNECT);
@@ -156,12 +157,32 @@ fn backlog_is_delivered_after_writes_and_acks_free_capacity() {
 fn with_backlog(limits: Limits) -> Broker {
     let now = Duration::ZERO;
     let mut broker = Broker::default();
-    broker.sessions.push(Server::new(ServerConfig::new().limits(limits), now));
-    broker.sessions.push(Server::new(ServerConfig::new(), now));
+    broker.open(ServerConfig::new().limits(limits), now);
+    broker.open(ServerConfig::new(), now);
     broker.turn(0, now, CONNECT);
     broker.turn(1, now, CONNECT);
     broker.turn(1, now, &SEND.repeat(BACKLOG));
     broker
+}
+
+#[test]
+fn ack_of_an_earlier_session_settles_no_message() {
+    let now = Duration::ZERO;
+    let mut broker = after_receiving(&[CONNECT, SEND]);
+    let message = broker.turn(0, now, SUBSCRIBE);
+    let old = message.lines().find_map(|line| line.strip_prefix("ack:")).unwrap();
+    broker.sessions[0].handle_lost();
+    finish(&mut broker);
+
+    // The second broker stands for a restart.
+    for (mut broker, who) in [(broker, 1), (Broker::default(), 0)] {
+        broker.open(ServerConfig::default(), now);
+        broker.turn(who, now, &[CONNECT, SEND, SUBSCRIBE].concat());
+        let unacknowledged = broker.sessions[who].unacknowledged();
+        let written = broker.turn(who, now, &format!("ACK\nid:{old}\nreceipt:r\n\n\0"));
+        assert_eq!(written, "RECEIPT\nreceipt-id:r\n\n\0");
+        assert_eq!(broker.sessions[who].unacknowledged(), unacknowledged);
+    }
 }
 
 fn after_receiving(sent: &[&str]) -> Broker {
@@ -174,7 +195,7 @@ fn after_receiving(sent: &[&str]) -> Broker {
 
 fn new() -> Broker {
     let mut broker = Broker::default();
-    broker.sessions.push(Server::new(ServerConfig::default(), Duration::ZERO));
+    broker.open(ServerConfig::default(), Duration::ZERO);
     broker
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::error::Error;
 use std::future::poll_fn;
+use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -75,6 +76,8 @@ pub(crate) async fn serve(
 ) -> Result<()> {
     let config = ServerConfig::new().limits(SERVER_LIMITS);
     let config = config.strict_write_timeout(Duration::from_secs(30));
+    // With a random prefix, an ACK from an earlier session cannot settle a message of this one.
+    let config = config.message_id_prefix(format!("{:016x}-", RandomState::new().hash_one(())));
     let mut client = Driver::with_transport(Server::new(config, Instant::now()), client);
     let Some(Request::Connect { frame, responder }) = client.next_event().await else {
         while client.next_event().await.is_some() {}

@@ -1,6 +1,7 @@
 //! A server on tokio whose queues are in a store that answers after a delay.
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +46,8 @@ async fn main() -> std::io::Result<()> {
 
 pub(crate) async fn serve(transport: impl Transport, store: Store) {
     let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
+    // With a random prefix, an ACK from an earlier session cannot settle a message of this one.
+    let config = config.message_id_prefix(format!("{:016x}-", RandomState::new().hash_one(())));
     let mut driver = Driver::with_transport(Server::new(config, Instant::now()), transport);
     let (changes, change_receiver) = unbounded_channel();
     let (result_sender, mut results) = unbounded_channel();

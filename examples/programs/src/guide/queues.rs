@@ -1,5 +1,6 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 
 use stomp_proto::bytes::Buf;
 use stomp_proto::server::{
@@ -29,6 +30,13 @@ struct Broker {
 }
 
 impl Broker {
+    /// Starts the session of a new connection.
+    fn open(&mut self, config: ServerConfig, now: Duration) {
+        // With a random prefix, an ACK from an earlier session cannot settle a message of this one.
+        let prefix = format!("{:016x}-", RandomState::new().hash_one(()));
+        self.sessions.push(Server::new(config.message_id_prefix(prefix), now));
+    }
+
     fn handle(&mut self, who: usize, event: Event<Message>) {
         let session = &mut self.sessions[who];
         match event {

@@ -58,6 +58,20 @@ async fn error_names_the_request_if_the_connection_fails_while_a_message_waits()
     assert_eq!(header(&error, "receipt-id"), Some("mine"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn ack_of_an_earlier_session_is_not_relayed() {
+    let (mut client, mut broker) = start().await;
+    let old = ack_id_of_next_message(&mut client, &mut broker).await;
+    let (mut client, mut broker) = start().await;
+    let new = ack_id_of_next_message(&mut client, &mut broker).await;
+    assert_eq!(old.len(), new.len());
+
+    client.output.write_frame(&format!("ACK\nid:{old}\n\n\0{SEND}\n\0")).await;
+    expect(&mut broker, "SEND").await;
+    client.output.write_frame(&format!("ACK\nid:{new}\n\n\0")).await;
+    expect(&mut broker, "ACK\nid:m\n").await;
+}
+
 /// Subscribes, and relays one message.
 async fn ack_id_of_next_message(client: &mut Peer, broker: &mut Peer) -> String {
     let id = subscribe(client, broker, "a", "client-individual").await;

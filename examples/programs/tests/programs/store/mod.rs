@@ -216,6 +216,36 @@ async fn transaction_takes_effect_completely_or_not_at_all() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn ack_of_an_earlier_session_removes_no_message() {
+    let store = filled(1, DELAY).await;
+    let (mut client, session) = connect(&store, 0).await;
+    let old = client.exchange(&subscribe("client-individual")).await;
+    drop(client);
+    session.await.unwrap();
+
+    let (mut client, _) = connect(&store, 0).await;
+    client.exchange(&subscribe("client-individual")).await;
+    assert_eq!(client.exchange(&settle("ACK", &old, "receipt:r\n")).await, receipt("r"));
+    drop(client);
+    assert_eq!(drain(&store).await, [0]);
+}
+
+#[tokio::test]
+async fn ids_differ_after_a_restart_and_have_the_same_length() {
+    let first_id = async || {
+        let program = Program::start(env!("CARGO_BIN_EXE_store"), "127.0.0.1:0");
+        let socket = TcpStream::connect(program.line().replace("listening on ", "")).await.unwrap();
+        let mut client = Connection::bytes(socket);
+        client.log_in(0).await;
+        client.output.write_frame(&subscribe("client")).await;
+        header(&client.exchange(&send(0, "")).await, "ack").unwrap().to_owned()
+    };
+    let old = timeout(LIMIT, first_id()).await.unwrap();
+    let new = timeout(LIMIT, first_id()).await.unwrap();
+    assert!(old != new && old.len() == new.len(), "{old}, {new}");
+}
+
 pub(crate) fn serve(socket: DuplexStream, store: &Store) -> JoinHandle<()> {
     tokio::spawn(program::serve(ByteStream::new(socket), store.clone()))
 }
