@@ -22,12 +22,14 @@ class Session:
 
     def __init__(self, port: str, version: str, jobs: queue.Queue[Any]) -> None:
         kind = {"1.0": stomp.Connection10, "1.1": stomp.Connection11, "1.2": stomp.Connection12}[version]
-        self.connection = kind([("127.0.0.1", int(port))], reconnect_attempts_max=1)
+        # stomp.py would otherwise name the address as the virtual host, except in 1.0.
+        options: dict[str, Any] = {} if version == "1.0" else {"vhost": "/"}
+        self.connection = kind([("127.0.0.1", int(port))], reconnect_attempts_max=1, **options)
         self.version = version
         self.jobs = jobs
         self.answers: queue.Queue[Any] = queue.Queue()
         self.connection.set_listener("session", self)
-        self.connection.connect("guest", "guest", wait=True, headers={"host": "/"})
+        self.connection.connect("guest", "guest", wait=True)
 
     def on_message(self, frame: Any) -> None:
         self.jobs.put(frame)
