@@ -237,15 +237,14 @@ impl<I: Instant, T> Server<I, T> {
                 return Err(ProtocolError::UnknownTransaction);
             }
             Lookup::Available(named) => named,
-            Lookup::Consumed => return Ok(None),
-            Lookup::Settled if self.dialect.ack_of_settled.accepts() => {
-                return Ok(None);
-            }
             // A client that has never subscribed is using the wrong connection.
             Lookup::Foreign | Lookup::ForeignConsumed if !self.subscriptions.has_subscribed() => {
                 return Err(ProtocolError::UnknownDelivery);
             }
-            Lookup::ForeignConsumed => return Ok(None),
+            Lookup::Consumed | Lookup::ForeignConsumed => return Ok(None),
+            Lookup::Settled if self.dialect.ack_of_settled.accepts() => {
+                return Ok(None);
+            }
             // The earlier session released the message when it ended. A transaction must not commit
             // without its ACK.
             Lookup::Foreign if self.dialect.ack_of_settled.accepts() && transaction.is_none() => {
