@@ -276,11 +276,11 @@ impl<I: Instant, T> Server<I, T> {
             }
             match message_id {
                 Some(id) => head.header(name::MESSAGE_ID.as_bytes(), id.as_bytes())?,
-                None => write_id(&mut head, name::MESSAGE_ID, generated.message_id()),
+                None => head.line(name::MESSAGE_ID, |out| write_id(out, generated.message_id())),
             }
             match ack_id {
                 Some(id) => head.header(name::ACK.as_bytes(), id.as_bytes())?,
-                None if has_ack => write_id(&mut head, name::ACK, generated.ack_id()),
+                None if has_ack => head.line(name::ACK, |out| write_id(out, generated.ack_id())),
                 None => {}
             }
             if long_tail.is_none() {
@@ -327,11 +327,12 @@ impl<I: Instant, T> Server<I, T> {
 
 /// Writes a generated id, which needs no escaping.
 #[inline]
-fn write_id(head: &mut HeadWriter<'_>, name: &str, [prefix, suffix]: [&[u8]; 2]) {
-    head.line(name, |out| {
+fn write_id(out: &mut BytesMut, [prefix, suffix]: [&[u8]; 2]) {
+    // Even an empty copy would call `memcpy`.
+    if !prefix.is_empty() {
         out.extend_from_slice(prefix);
-        out.extend_from_slice(suffix);
-    });
+    }
+    out.extend_from_slice(suffix);
 }
 
 /// A MESSAGE that was queued.
