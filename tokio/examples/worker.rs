@@ -7,7 +7,9 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
-    work(Config::recommended(url.parse()?).wait_for_broker(false)).await
+    let config = Config::recommended(url.parse()?).wait_for_broker(false);
+    // Longer than the largest result takes to upload.
+    work(config.receipt_timeout(std::time::Duration::from_secs(30))).await
 }
 
 pub(crate) async fn work(config: Config) -> Result<(), Error> {

@@ -59,6 +59,9 @@ pub enum EndReason {
     /// The application called [`drain`](crate::Subscription::drain).
     Drained,
     /// The client unsubscribed because too many unread messages were buffered.
+    ///
+    /// RabbitMQ and `stomp-broker` keep the unacknowledged ones for this connection, so a new
+    /// subscription would not get them. [Disconnect](crate::Client::disconnect) first.
     Overflow {
         /// The [limit](crate::Subscribe::max_parked_len) that was exceeded, in bytes.
         max_parked_len: usize,

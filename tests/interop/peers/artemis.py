@@ -6,7 +6,8 @@ It speaks STOMP 1.2 over TCP and follows the specification, except for these tra
 
 * A subscription's window counts bytes, and in `auto` mode no credit comes back. A message is
   delivered while any byte of the window is left.
-* An ACK takes effect at once, even in a transaction. NACK deletes the message.
+* An ACK takes effect at once, even in a transaction, and a second one ends the session. NACK deletes
+  the message.
 * Each transaction id takes a server session until the connection ends. A finished id can be used
   again. Here the heap is full after 100 sessions.
 * It keeps reading after it has refused a SEND or a SUBSCRIBE, as it does here for `/queue/secret`.

@@ -93,7 +93,10 @@ impl<'a> Send<'a> {
     /// ```
     /// # use stomp_tokio::{Client, Message};
     /// # async fn fail(client: Client, job: Message) -> Result<(), Box<dyn std::error::Error>> {
-    /// client.send("/queue/jobs.failed").forward(&job).header("persistent", "true").await?;
+    /// let copy = client.send("/queue/jobs.failed").forward(&job);
+    /// // Artemis can lose a copy without these two calls.
+    /// let copy = copy.header("destination-type", "ANYCAST").remove_header("_AMQ_DUPL_ID");
+    /// copy.header("persistent", "true").await?;
     /// job.ack().await?;
     /// # Ok(())
     /// # }

@@ -25,7 +25,8 @@ use crate::task::{Claim, Shared};
 /// it to subscribe.
 ///
 /// It completes when the broker's receipt or the first message arrives, unless [receipts are
-/// off](Self::receipt). If the future fails or is dropped, the client unsubscribes.
+/// off](Self::receipt). If the future fails or is dropped, the client unsubscribes, which
+/// [does not return](crate::guide#cancellation) the messages in flight.
 #[must_use = "a subscription is made when it is awaited"]
 pub struct Subscribe<'a> {
     shared: &'a Arc<Shared>,

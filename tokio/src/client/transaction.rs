@@ -54,8 +54,10 @@ impl Transaction {
 
     /// Keeps later acknowledgements in the client, and writes them just before COMMIT.
     ///
-    /// Use this with Artemis, which applies an ACK at once, so that an abort would lose the
-    /// message. There the client writes them only after COMMIT and the transaction's messages are
+    /// Use this with Artemis, which applies an ACK at once. An abort would lose the message, and
+    /// acknowledging it again would end the session.
+    ///
+    /// On Artemis the client writes them only after COMMIT and the transaction's messages are
     /// confirmed, and [`commit`](Self::commit) waits until they are confirmed too. If it fails or
     /// is dropped in between, the messages are published, but the acknowledged ones are delivered
     /// again. Without [receipts](crate::Config::receipts) the client cannot wait, so a refused

@@ -46,7 +46,8 @@ const BUSY_QUORUM_QUEUE: &str = "A quorum queue can drop the last ACKs of a burs
 const BYTE_WINDOW: &str = "Artemis limits bytes, not messages, so the count is approximate.";
 const NOT_ATOMIC: &str = "The broker can apply the other frames of the transaction.";
 const STALE_COMMIT: &str = "`commit` returns `Error::Stale` and applies nothing.";
-const EARLY_ACK: &str = "Artemis applies an ACK at once, even in a transaction. Use `hold_acks`.";
+const EARLY_ACK: &str = "Artemis applies an ACK at once, even in a transaction, and a second ACK \
+    ends the session. Use `hold_acks`.";
 const SMALL_FRAMES: &str = "By default, Spring ends a session that sends a frame above 64 KiB.";
 const CLOSES_SILENTLY: &str = "Over WebSocket, RabbitMQ closes the connection without an ERROR, so \
     the result is `Unknown`.";
@@ -156,7 +157,7 @@ guarantees! {
         "On a multi-thread runtime, `ack_on_take` acknowledges while the handler blocks",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     conflicts::ack_waits_for_abort: "`ack` is `Stale` until the message's transaction is aborted",
-        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(EARLY_ACK);
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => No(EARLY_ACK);
     conflicts::random_acks_keep_the_session: "No order of ACKs, commits and aborts ends the session",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
 
@@ -165,6 +166,11 @@ guarantees! {
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     ending::acks_before_unsubscribe_take_effect:
         "A burst of ACKs takes effect if you drop or unsubscribe before `disconnect`",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    recovery::new_client_gets_all_jobs_after_overflow: "After `Overflow` and `disconnect`, no job is stuck",
+        Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
+    recovery::new_client_gets_all_jobs_after_failed_subscribe:
+        "After a cancelled or timed-out `subscribe` and `disconnect`, no job is stuck",
         Spring => Skip(NO_QUEUES), Relay => Skip(NOT_RELAYED), Artemis => Skip(NOT_SCRIPTED);
     ending::reused_id_gets_no_old_message: "A subscription that reuses an id gets no old message",
         Spring => Skip(NO_RECEIPTS), Relay => Skip(NOT_RELAYED);
@@ -213,5 +219,5 @@ guarantees! {
         "With `hold_acks`, only a commit applies acknowledgements",
         Spring => Skip(NO_QUEUES);
     transactions::ack_works_after_abort: "A message can be acknowledged again after an abort",
-        Spring => Skip(NO_QUEUES), Artemis => Skip(EARLY_ACK);
+        Spring => Skip(NO_QUEUES), Artemis => No(EARLY_ACK);
 }

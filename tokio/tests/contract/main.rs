@@ -20,6 +20,7 @@ mod conflicts;
 mod ending;
 mod guarantees;
 mod reconnecting;
+mod recovery;
 mod sending;
 mod subscribing;
 mod table;
