@@ -83,7 +83,11 @@ pub enum EndReason {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SendError {
-    /// The broker refused the message with an ERROR frame.
+    /// The broker sent an ERROR frame that the client attributes to this message.
+    ///
+    /// RabbitMQ's ERROR identifies no frame, so the client goes by the name in its text. If RabbitMQ
+    /// refuses a [`no_receipt`](crate::Send::no_receipt) message to `/exchange/x`, a pending one to
+    /// `/queue/x` gets this error.
     Rejected {
         /// The `message` header of the ERROR frame or, without one, the first line of its body.
         message: String,
@@ -110,8 +114,8 @@ pub enum SendError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Error {
-    /// The broker refused the request with an ERROR frame. [`State::last_error`](crate::State::last_error)
-    /// has the whole frame.
+    /// The broker sent an ERROR frame that the client attributes to this request.
+    /// [`State::last_error`](crate::State::last_error) has the whole frame.
     Rejected {
         /// The `message` header of the ERROR frame or, without one, the first line of its body.
         message: String,

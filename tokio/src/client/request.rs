@@ -25,7 +25,7 @@ use crate::task::{Claim, Shared};
 /// set for Spring and Artemis.
 ///
 /// A temporary queue ends with its session, so a request that was sent fails with
-/// [`Error::ConnectionLost`] as soon as the session ends.
+/// [`Error::ConnectionLost`] when the session ends, unless it is [resent](crate::Config::resend).
 #[must_use = "a request is sent when it is awaited"]
 pub struct Request<'a> {
     shared: &'a Arc<Shared>,
@@ -56,10 +56,11 @@ impl<'a> Request<'a> {
         self
     }
 
-    /// Sets how long to wait for the reply, counted from the call. The default is 30 s.
+    /// Sets the longest wait for the reply, counted from the call. The default is 30 s.
     ///
     /// Afterwards the result is [`Error::TimedOut`], and a request that is still waiting in the
-    /// client is never sent.
+    /// client is never sent. [`receipt_timeout`](crate::Config::receipt_timeout) also applies, until
+    /// the broker has confirmed the request.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self

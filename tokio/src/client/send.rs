@@ -24,8 +24,8 @@ use crate::task::signals::LossCursor;
 /// off](Self::no_receipt). Concurrent sends do not wait for each other; up to
 /// [`max_pending`](crate::Config::max_pending) are unconfirmed at a time.
 ///
-/// Messages are written in the order in which their futures are first polled, also after a
-/// reconnect. Spring may still process them out of order.
+/// Messages outside transactions are written in the order in which their futures are first polled,
+/// also after a reconnect. Spring may still process them out of order.
 ///
 /// # Cancellation
 ///

@@ -374,6 +374,9 @@ impl Drop for Subscription {
     }
 }
 
+/// After a cancelled poll, the subscription still counts as waiting for a message. The client then
+/// keeps reading, which can make another subscription [overflow](EndReason::Overflow). To cancel
+/// often, as in `select!`, use [`Subscription::next`].
 impl Stream for Subscription {
     type Item = Message;
 

@@ -72,10 +72,11 @@ impl Transaction {
         self
     }
 
-    /// Returns a builder for a message in the transaction. Awaiting it queues the frame;
-    /// [`commit`](Self::commit) reports the outcome.
+    /// Returns a builder for a message in the transaction. Awaiting it queues the frame.
+    /// **If that fails, [`commit`](Self::commit) can still succeed**, without this message.
     ///
-    /// These messages do not count against [`max_pending`](crate::Config::max_pending).
+    /// These messages do not count against [`max_pending`](crate::Config::max_pending), so they can
+    /// overtake messages that wait because of it.
     pub fn send(&self, destination: impl Into<String>) -> TransactionSend<'_> {
         let draft = Draft::new(destination.into(), self.claim.shared.uses_receipts);
         TransactionSend { transaction: self, draft }
@@ -120,18 +121,18 @@ impl Transaction {
     }
 
     /// Commits the transaction, and waits until the broker has confirmed COMMIT and every message
-    /// in it.
+    /// that was queued in it.
     ///
     /// If [receipts are off](crate::Config::receipts), `Ok` only means that COMMIT is queued. If
     /// the future is dropped, the transaction may still be committed.
     ///
     /// # Errors
     ///
-    /// * [`Error::Rejected`] if the broker refused COMMIT or one of the messages. It may have
-    ///   [applied the rest](Self#atomicity-depends-on-the-broker).
-    /// * [`Error::ConnectionLost`] or [`Error::TimedOut`] if the outcome is unknown. This includes
-    ///   an ERROR that the client cannot attribute to the transaction, so limit your retries. On
-    ///   Artemis it also includes a held acknowledgement that became stale during the commit.
+    /// * [`Error::Rejected`] if the client attributes an ERROR to COMMIT or one of the messages. The
+    ///   broker may have [applied the rest](Self#atomicity-depends-on-the-broker).
+    /// * [`Error::ConnectionLost`] or [`Error::TimedOut`] if the outcome is unknown. A refused
+    ///   message can give `ConnectionLost` each time, so limit your retries. On Artemis you also
+    ///   get it if a held acknowledgement became stale during the commit.
     /// * [`Error::Stale`] if one of its acknowledgements can no longer take effect: the message was
     ///   settled outside of the transaction, or the client has unsubscribed (with ActiveMQ or
     ///   [`hold_acks`](Self::hold_acks)). The transaction is aborted.

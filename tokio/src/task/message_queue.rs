@@ -55,7 +55,8 @@ pub enum Overflow {
     /// message, it keeps reading and parks the excess, within
     /// [`max_parked_len`](crate::Subscribe::max_parked_len).
     ///
-    /// RabbitMQ closes a connection that is not read for about 30 s. A
+    /// During the pause a frozen broker goes unnoticed, and without heart-beats so does a closed
+    /// connection. RabbitMQ closes a connection that is not read for about 30 s. A
     /// [`prefetch`](crate::Subscribe::prefetch) avoids the pause.
     #[default]
     StopReading,
