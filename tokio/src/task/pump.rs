@@ -21,6 +21,9 @@ use super::state::{ClientState, TransportState};
 
 /// After this many turns other tasks run, even if the transport is always ready.
 const TURNS_PER_YIELD: u32 = 32;
+/// A reader that is woken for this many bytes runs before the task reads on. It can then drop its
+/// messages, so that the read reuses their buffer. Fresh memory would cost page faults.
+const LARGE_DELIVERY_LEN: u64 = 20 << 10;
 /// The list of readers to wake keeps capacity for this many.
 const KEPT_READERS: usize = 64;
 
@@ -38,6 +41,8 @@ pub(super) struct Pump {
 struct Wire<'a> {
     engine: Arc<Mutex<Engine>>,
     link: Link<&'a mut Connection>,
+    /// The session's count of received bytes when a reader was last woken.
+    received_at_wake: u64,
 }
 
 /// What the connection task does after a turn.
@@ -87,14 +92,21 @@ impl Pump {
         &mut self,
         connection: &mut Connection,
     ) -> (CloseReason, Option<io::Error>) {
-        let mut wire = Wire { engine: Arc::clone(&self.engine), link: Link::new(connection) };
+        let engine = Arc::clone(&self.engine);
+        let mut wire = Wire { engine, link: Link::new(connection), received_at_wake: 0 };
         let has_threads = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
         loop {
-            let next = poll_fn(|context| Poll::Ready(wire.turn(context, &mut self.readers))).await;
+            // A reader can keep the thread for long, so heart-beats need a whole turn between two
+            // yields. With threads, the reader runs elsewhere and yielding gains nothing.
+            let may_yield = !has_threads && self.turns > 1;
+            let turn = |context: &mut Context<'_>| {
+                Poll::Ready(wire.turn(context, &mut self.readers, may_yield))
+            };
+            let next = poll_fn(turn).await;
             self.wake_readers();
             match next {
                 AfterTurn::Close(reason) => return (reason, wire.link.take_error()),
-                AfterTurn::Yield => yield_now().await,
+                AfterTurn::Yield => self.yield_thread().await,
                 AfterTurn::Continue => self.answer_calls(),
                 AfterTurn::Wait(deadline) => {
                     self.answer_calls();
@@ -137,10 +149,15 @@ impl Pump {
     async fn count_turn(&mut self) {
         self.turns += 1;
         if self.turns == TURNS_PER_YIELD {
-            self.turns = 0;
-            self.signals.set_due(Some(Instant::now()));
-            yield_now().await;
+            self.yield_thread().await;
         }
+    }
+
+    /// Lets other tasks run. The task is due at once, so a slow reader yields back to it.
+    async fn yield_thread(&mut self) {
+        self.turns = 0;
+        self.signals.set_due(Some(Instant::now()));
+        yield_now().await;
     }
 
     /// Waits for an instruction, a reader, a deadline, or anything else that holds the connection
@@ -182,8 +199,14 @@ impl Drop for Pump {
 }
 
 impl Wire<'_> {
-    /// Takes instructions and events, then reads and writes.
-    fn turn(&mut self, context: &mut Context<'_>, readers: &mut Vec<ReadyReader>) -> AfterTurn {
+    /// Takes instructions and events, then reads and writes. With `may_yield`, the readers of a large
+    /// delivery run first if there is nothing to write.
+    fn turn(
+        &mut self,
+        context: &mut Context<'_>,
+        readers: &mut Vec<ReadyReader>,
+        may_yield: bool,
+    ) -> AfterTurn {
         let is_disconnecting =
             |state: &ClientState| state.live.as_ref().is_some_and(|live| live.is_disconnect_queued);
         let mut engine = lock(&self.engine);
@@ -203,6 +226,14 @@ impl Wire<'_> {
         let Some(protocol) = &mut state.protocol else {
             return AfterTurn::Close(CloseReason::Lost);
         };
+        if !readers.is_empty() {
+            let received = protocol.stats().bytes_received;
+            let is_large = received.wrapping_sub(self.received_at_wake) >= LARGE_DELIVERY_LEN;
+            self.received_at_wake = received;
+            if may_yield && is_large && self.link.flushed() == queued_len(protocol) {
+                return AfterTurn::Yield;
+            }
+        }
         if state.live.is_some() {
             self.link.transport_mut().keep_alive(context, protocol, &state.peer);
         }

@@ -50,8 +50,12 @@ impl AsyncWrite for Recorder {
 
 /// Connects to a broker that has this many messages in `/queue/jobs`.
 async fn recorded(jobs: usize) -> (Client, Writes) {
+    recorded_with_body(jobs, "job").await
+}
+
+async fn recorded_with_body(jobs: usize, body: &str) -> (Client, Writes) {
     let (broker, writes) = (Broker::strict(), Writes::default());
-    (0..jobs).for_each(|_| broker.put("/queue/jobs", "job"));
+    (0..jobs).for_each(|_| broker.put("/queue/jobs", body.to_owned()));
     let config = broker.config().heart_beat(HeartBeat { outgoing: 1000, incoming: 0 });
     let log = writes.clone();
     let connect = config.connect_with(move |_| {
@@ -131,6 +135,24 @@ async fn busy_reader_does_not_stop_heart_beats_or_acks() {
         let jobs = client.subscribe("/queue/jobs");
         let mut jobs = if acks { jobs.ack_on_take() } else { jobs }.await.unwrap();
         run_until_idle().await;
+        for _ in 0..5 {
+            writes.take();
+            for _ in 0..if acks { 2 } else { 12 } {
+                jobs.next().await.unwrap();
+                block_for(Duration::from_millis(100));
+            }
+            assert!(!writes.take().is_empty(), "acks: {acks}");
+        }
+    }
+}
+
+/// The connection task yields to this reader after each message.
+#[tokio::test(start_paused = true)]
+async fn busy_reader_of_large_messages_does_not_stop_heart_beats_or_acks() {
+    for acks in [false, true] {
+        let (client, writes) = recorded_with_body(60, &"x".repeat(30_000)).await;
+        let jobs = client.subscribe("/queue/jobs");
+        let mut jobs = if acks { jobs.ack_on_take() } else { jobs }.await.unwrap();
         for _ in 0..5 {
             writes.take();
             for _ in 0..if acks { 2 } else { 12 } {

@@ -13,7 +13,7 @@ use tokio::runtime::{Builder, Runtime};
 
 const BURST: u16 = 1000;
 
-/// Confirms every request, and answers SUBSCRIBE with a burst of messages.
+/// Confirms every request, and answers SUBSCRIBE with a burst of messages. Its `body-len` header sets their size.
 fn serve(listener: &TcpListener) -> io::Result<()> {
     let socket = listener.accept()?.0;
     socket.set_nodelay(true)?;
@@ -28,9 +28,10 @@ fn serve(listener: &TcpListener) -> io::Result<()> {
             write!(output, "RECEIPT\nreceipt-id:{id}\n\n\0")?;
         }
         if let (true, Some(id)) = (frame.starts_with("SUBSCRIBE"), header("id:")) {
+            let body = "x".repeat(header("body-len:").map_or(100, |len| len.parse().unwrap()));
             for number in 0..BURST {
                 write!(output, "MESSAGE\nsubscription:{id}\ndestination:/queue/a\n")?;
-                write!(output, "message-id:{number}\nack:{number}\n\n{number:100}\0")?;
+                write!(output, "message-id:{number}\nack:{number}\n\n{body}\0")?;
             }
         }
         (&socket).write_all(&output)?;
@@ -133,4 +134,29 @@ fn buffers_are_freed_after_a_burst() {
     // Tokio's channel keeps a few of its blocks, and the subscription is still there.
     let kept = after_sending.bytes_current + after_receiving.bytes_current;
     assert!(kept < 20_000, "{kept}");
+}
+
+#[test]
+fn large_messages_reuse_the_read_buffer() {
+    for body_len in [30_000, 100_000] {
+        let (runtime, config) = start();
+        let client = runtime.block_on(config.connect()).unwrap();
+        // The task reads ahead of a reader that seems slow, so stop the clock. A blocking task keeps
+        // it from advancing by itself.
+        let (_running, stopped) = std::sync::mpsc::channel::<()>();
+        runtime.spawn_blocking(move || stopped.recv());
+        runtime.block_on(async { tokio::time::pause() });
+        let subscribe = client.subscribe("/queue/a").header("body-len", body_len.to_string());
+        let mut messages = runtime.block_on(subscribe.into_future()).unwrap();
+        let mut receive_half = async || {
+            for _ in 0..BURST / 2 {
+                assert_eq!(messages.next().await.unwrap().body().len(), body_len);
+            }
+        };
+        // The subscription's buffer can fill up before its reader starts.
+        runtime.block_on(receive_half());
+        let total = measure(|| runtime.block_on(receive_half())).bytes_total;
+        let allocated = total / u64::from(BURST / 2);
+        assert!(allocated < body_len as u64 / 4, "{allocated} bytes for a body of {body_len}");
+    }
 }
