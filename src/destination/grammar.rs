@@ -66,7 +66,7 @@ impl<'a> Destination<'a> {
         Self::read(text, PercentEncoding::Slash)
     }
 
-    /// Parses the `destination` header of a MESSAGE, decoding every `%XX` of
+    /// Parses the `destination` header of a MESSAGE, decoding every `%XX`. See
     /// [`message_destination`].
     ///
     /// The result can differ from the destinations of both the SUBSCRIBE and the SEND. Use the

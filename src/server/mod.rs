@@ -55,7 +55,7 @@
 //! | Authenticating | `accept`, `fail` | none |
 //! | Connected | `confirm`, `confirm_with`, `fail`, `deliver`, `open_subscription`, `release` | outgoing heart-beat, heart-beat timeout, `write_timeout` |
 //! | Disconnecting | `confirm`, `confirm_with`, `fail`, `release` | outgoing heart-beat, `write_timeout` |
-//! | Closed | none | `close_timeout`, `write_timeout` |
+//! | Closed | `release`, until the event `Closed` is returned | `close_timeout`, `write_timeout` |
 //!
 //! In other states `deliver` and `open_subscription` fail with
 //! [`NotConnected`](crate::RequestError::NotConnected) or [`Ended`](crate::RequestError::Ended),

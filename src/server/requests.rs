@@ -357,7 +357,8 @@ impl<I: Instant, T> Server<I, T> {
 
     /// Takes back a subscription's unacknowledged deliveries, oldest first, so that you can
     /// requeue them. A later ACK for one of them falls under
-    /// [`Dialect::ack_of_settled`](super::Dialect::ack_of_settled), unless you have reused its ids.
+    /// [`Dialect::ack_of_settled`](super::Dialect::ack_of_settled), but settles a redelivery that
+    /// has the same ids.
     ///
     /// Deliveries with an ACK or NACK in an open transaction are not included, because that
     /// transaction can still commit. Each of them is returned exactly once, later:

@@ -33,7 +33,7 @@ pub enum CloseReason {
     /// [tolerance](crate::HeartBeatTiming).
     #[doc(alias("heartbeat", "HeartBeatTimeout"))]
     PeerSilent,
-    /// The peer violated the protocol.
+    /// The peer's input was invalid, or ended inside a frame.
     Protocol(ProtocolError),
     /// The broker sent an ERROR frame (client only). `Display` shows its `message` header and the
     /// first line of its body.
@@ -98,7 +98,7 @@ pub(crate) fn explanation(error: &Frame) -> Cow<'_, str> {
     String::from_utf8_lossy(line.unwrap_or_default().trim_ascii_end())
 }
 
-/// A protocol violation by the peer. It always ends the session.
+/// Invalid or truncated input from the peer. It always ends the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProtocolError {

@@ -56,8 +56,8 @@ pub enum Overflow {
     /// [`max_parked_len`](crate::Subscribe::max_parked_len).
     ///
     /// During the pause a frozen broker goes unnoticed, and without heart-beats so does a closed
-    /// connection. RabbitMQ closes a connection that is not read for about 30 s. A
-    /// [`prefetch`](crate::Subscribe::prefetch) avoids the pause.
+    /// connection. RabbitMQ [soon closes](crate::guide::pitfalls#a-slow-reader-loses-messages) a
+    /// connection that is not read. A [`prefetch`](crate::Subscribe::prefetch) avoids the pause.
     #[default]
     StopReading,
     /// The client buffers all messages in memory, without a limit.
