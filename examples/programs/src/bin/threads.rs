@@ -19,7 +19,6 @@ fn main() -> Result<(), Box<dyn Error>> {
     let address = std::env::args().nth(1).unwrap_or("localhost:61613".into());
     let socket = TcpStream::connect(address)?;
     let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(5)));
-    let config = config.receipt_timeout(Duration::from_secs(30));
     let mut driver = Driver::new(Client::new(config, Instant::now())?, socket)?;
 
     let (sender, lines) = sync_channel(WINDOW);
@@ -55,7 +54,6 @@ fn main() -> Result<(), Box<dyn Error>> {
             }
             Next::Work(None) => client.disconnect(Instant::now())?,
             Next::Event(Event::Receipt(_)) => confirmed += 1,
-            Next::Event(Event::ReceiptOverdue(_)) => return Err("a receipt is overdue".into()),
             Next::Event(Event::Closed(reason)) => end = reason,
             Next::Event(_) => {}
         }
