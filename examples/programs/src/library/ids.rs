@@ -199,12 +199,6 @@ impl Ids {
 
 // From the session to the caller.
 impl Ids {
-    /// Returns whether the event is a message of a subscription that has not ended.
-    pub(super) fn is_subscribed_to(&self, event: &Event) -> bool {
-        let Event::Message(message) = event else { return false };
-        message.subscription().is_some_and(|handle| self.subscriptions.contains_key(&handle))
-    }
-
     /// Returns the stream's item for an event, if it has one.
     pub(super) fn reply(&mut self, client: &Client, event: Event) -> Option<Result<Reply, Error>> {
         match event {
@@ -243,7 +237,7 @@ impl Ids {
             headers: headers.map(|header| (header.name().into(), header.value().into())).collect(),
             body: message.body().to_vec(),
         };
-        let Some(handle) = message.subscription() else { return translated };
+        let Some(handle) = self.handle_of(message) else { return translated };
         let Some(subscription) = self.subscriptions.get_mut(&handle) else { return translated };
         translated.subscription = Some(subscription.id.clone());
         if let Some(token) = message.token() {
@@ -253,6 +247,14 @@ impl Ids {
             translated.ack_id = Some(AckId { subscription: handle, number: subscription.received });
         }
         translated
+    }
+
+    /// Finds a message's subscription. The caller may have reused the id since it was decoded.
+    fn handle_of(&self, message: &client::Message) -> Option<SubscriptionHandle> {
+        match message.subscription() {
+            Some(handle) if self.subscriptions.contains_key(&handle) => Some(handle),
+            _ => self.handles.get(&*message.header("subscription")?).copied(),
+        }
     }
 }
 

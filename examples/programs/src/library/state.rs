@@ -36,7 +36,7 @@ pub(super) struct State<T> {
     pub(super) backlog: Backlog,
     pub(super) is_closed: bool,
     /// The message at which `decode_input` has stopped. It is translated only when it is read,
-    /// because its subscription may end before that.
+    /// because its subscription may end or be replaced before that.
     next_message: Option<Event>,
     /// Whether `decode_input` has closed the session, and no send has reported that yet.
     must_report_error: bool,
@@ -78,22 +78,19 @@ impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
         }
     }
 
-    /// Decodes up to the next message of a subscription. Returns whether it made progress.
+    /// Decodes up to the next message. Returns whether it made progress.
     pub(super) fn decode_input(&mut self) -> bool {
         // A timeout takes effect only when the caller is back, because the broker may recover.
         if self.is_closed || self.is_ending() {
             return false;
         }
         let inbox_len = self.inbox_len();
-        while !self.is_closed && !self.backlog.is_full() {
-            let next = self.next_message.take();
-            let next = next.or_else(|| self.driver.session().poll_event(Instant::now()));
-            let Some(event) = next else { break };
-            if self.ids.is_subscribed_to(&event) {
-                self.next_message = Some(event);
-                break;
+        while !self.is_closed && self.next_message.is_none() {
+            match self.driver.session().poll_event(Instant::now()) {
+                Some(message @ Event::Message(_)) => self.next_message = Some(message),
+                Some(event) => self.handle(event),
+                None => break,
             }
-            self.handle(event);
         }
         self.must_report_error = self.is_closed;
         self.is_closed || self.inbox_len() < inbox_len

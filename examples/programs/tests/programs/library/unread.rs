@@ -26,8 +26,6 @@ enum History {
     Receipts,
     /// A subscription that has no message.
     IdleSubscription,
-    /// A message that was never read, and whose subscription has ended.
-    UnreadMessage,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -91,13 +89,6 @@ async fn play(history: History, sink: &mut Sender, broker: &mut Broker) -> usize
             sink.send(subscribe("s", Ack::Auto).into()).await.unwrap();
             0
         }
-        History::UnreadMessage => {
-            sink.send(subscribe("s", Ack::Auto).into()).await.unwrap();
-            broker.deliver("s", "m").await;
-            sleep(SECOND).await;
-            sink.send(Command::Unsubscribe { id: "s".into() }.into()).await.unwrap();
-            1
-        }
     }
 }
 
@@ -149,9 +140,8 @@ async fn send_reports_each_ending_after_many_receipts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn send_reports_each_ending_unless_a_subscription_has_an_unread_message() {
+async fn send_reports_each_ending_beside_an_idle_subscription() {
     check_next_send_fails(History::IdleSubscription).await;
-    check_next_send_fails(History::UnreadMessage).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -193,6 +183,38 @@ async fn message_that_is_read_after_unsubscribe_has_no_ack_id() {
     connection.send(Command::Unsubscribe { id: "s".into() }.into()).await.unwrap();
     let Some(Ok(Reply::Message(message))) = expect_wake(connection.next()).await else { panic!() };
     assert_eq!((message.subscription, message.ack_id), (None, None));
+}
+
+/// The messages arrive before or after UNSUBSCRIBE, and the background task runs in between.
+#[tokio::test(start_paused = true)]
+async fn unread_messages_can_be_acknowledged_when_their_id_is_subscribed_again() {
+    for is_late in [false, true] {
+        let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
+        connection.send(subscribe("s", Ack::Individual).into()).await.unwrap();
+        if !is_late {
+            broker.deliver("s", "first").await;
+            sleep(SECOND).await;
+        }
+        connection.send(Command::Unsubscribe { id: "s".into() }.into()).await.unwrap();
+        if is_late {
+            broker.deliver("s", "first").await;
+        }
+        broker.deliver("s", "second").await;
+        sleep(SECOND).await;
+        connection.send(subscribe("s", Ack::Individual).into()).await.unwrap();
+        for _ in 0..3 {
+            broker.read().await;
+        }
+        for id in ["first", "second"] {
+            let reply = expect_wake(connection.next()).await;
+            let Some(Ok(Reply::Message(message))) = reply else { panic!("{reply:?}") };
+            assert_eq!(message.subscription.as_deref(), Some("s"));
+            let ack = Command::Ack { message: message.ack_id.unwrap(), transaction: None };
+            connection.send(ack.into()).await.unwrap();
+            let frame = broker.read().await;
+            assert!(frame.starts_with("ACK\n") && frame.contains(id), "{frame}");
+        }
+    }
 }
 
 /// With `feed`, the split sink would drop a refused request, and also the one that reports it.
