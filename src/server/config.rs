@@ -130,7 +130,8 @@ impl ServerConfig {
     /// server then stops reading and cannot see heart-beats. It restarts with every byte written.
     ///
     /// When it expires, the server discards its output, reports the frames it has already received,
-    /// and closes with [`CloseReason::TimedOut`](crate::CloseReason::TimedOut).
+    /// and closes with [`CloseReason::TimedOut`](crate::CloseReason::TimedOut), unless they end the
+    /// session.
     ///
     /// A subscriber that only stops reading never fills the inbox, and stays connected. To close it
     /// too, use [`strict_write_timeout`](Self::strict_write_timeout) instead.

@@ -25,7 +25,7 @@ impl Worker {
         now: Duration,
     ) -> Result<(), RequestError> {
         match event {
-            // After `reconnect`, the client resubscribes by itself.
+            // After `reconnect`, the client resubscribes by itself. A new client needs a new worker.
             Event::Connected(_) if self.subscription.is_none() => {
                 let orders = SubscribeRequest::new("/queue/orders").ack_mode(AckMode::ClientIndividual);
                 self.subscription = Some(client.subscribe(&orders)?);
