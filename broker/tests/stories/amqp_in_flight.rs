@@ -70,15 +70,17 @@ async fn prefetch_of_one_keeps_the_order_of_an_unrecognised_quorum_queue() {
     assert_short_sessions_keep_the_order(10, headers, "").await;
 }
 
-/// Returns a session whose subscriptions have each received one message, which drained the queue.
+/// Returns a session whose subscriptions have drained the queue, and all wait when they end.
 async fn worker_on_drained_queue(broker: &TestBroker, mode: &str) -> Wire {
+    // In `auto` mode that takes a whole prefetch window.
+    let count = if mode == "auto" { 10 * SUBSCRIPTIONS } else { SUBSCRIPTIONS };
     let mut worker = connected(broker).await;
     for id in 0..SUBSCRIPTIONS {
         worker.request(&format!("SUBSCRIBE\nid:{id}\n{QUORUM}\nack:{mode}\nreceipt:r\n\n\0")).await;
     }
     // The queue's consumers take turns.
-    worker.send(&format!("SEND\n{QUORUM}\n\n\0").repeat(SUBSCRIPTIONS)).await;
-    for _ in 0..SUBSCRIPTIONS {
+    worker.send(&format!("SEND\n{QUORUM}\n\n\0").repeat(count)).await;
+    for _ in 0..count {
         worker.receive().await;
     }
     worker
@@ -104,12 +106,22 @@ async fn waits_for_a_drained_quorum_queue_do_not_add_up() {
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn unsubscribing_from_a_drained_classic_queue_does_not_wait() {
+    assert_unsubscribing_does_not_wait("destination:/queue/b").await;
+}
+
+/// A consumer that waited would take new jobs, whose return counts towards the delivery limit.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn unsubscribing_from_a_quorum_queue_after_a_single_job_does_not_wait() {
+    assert_unsubscribing_does_not_wait(QUORUM).await;
+}
+
+async fn assert_unsubscribing_does_not_wait(queue: &str) {
     let broker = start().await;
     let mut worker = connected(&broker).await;
     within(async {
         for _ in 0..SUBSCRIPTIONS {
-            worker.send("SUBSCRIBE\nid:0\ndestination:/queue/b\n\n\0").await;
-            worker.send("SEND\ndestination:/queue/b\n\n\0").await;
+            worker.send(&format!("SUBSCRIBE\nid:0\n{queue}\n\n\0SEND\n{queue}\n\n\0")).await;
             worker.receive().await;
             worker.request("UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0").await;
         }

@@ -24,7 +24,7 @@ const QUORUM_AUTO_PREFETCH_COUNT: u16 = 10;
 /// The default `prefetch-count` in the client modes.
 const PREFETCH_COUNT: u16 = 1000;
 /// The number of messages buffered for a consumer in `auto` mode.
-const AUTO_PREFETCH_COUNT: u16 = 100;
+pub(super) const AUTO_PREFETCH_COUNT: u16 = 100;
 /// The number of quorum queues to remember. A forgotten one is detected again at its next
 /// redelivery.
 const MAX_KNOWN: usize = 16_384;

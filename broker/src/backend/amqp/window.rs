@@ -1,6 +1,6 @@
 //! Accounts for a consumer's prefetch window, and collects its deliveries before it is cancelled.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicUsize, Ordering};
 use core::time::Duration;
@@ -13,14 +13,14 @@ use lapin::{Channel, Consumer, Error};
 use stomp_proto::frame::AckMode;
 use tokio::time::{Instant, timeout_at};
 
-use super::quorum::QueueName;
+use super::quorum::{AUTO_PREFETCH_COUNT, QueueName};
 use super::step::{ConsumerNumber, Leftovers};
 
 /// How long after a refill its deliveries are awaited, before a quorum queue counts as empty or slow.
 const IN_FLIGHT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Records each consumer's last refill: its start, or a settlement that lets RabbitMQ send another
-/// delivery. The waits of a session's consumers count from then, so they overlap.
+/// Records each consumer's refills: its start, and the settlements that let RabbitMQ send another
+/// delivery. The waits of a session's consumers count from the last one, so they overlap.
 #[derive(Clone, Default)]
 pub(super) struct Refills(Arc<Mutex<RefillTables>>);
 
@@ -28,12 +28,19 @@ pub(super) struct Refills(Arc<Mutex<RefillTables>>);
 struct RefillTables {
     /// The consumers of the deliveries that the session has taken and not settled, by delivery tag.
     consumers: BTreeMap<u64, ConsumerNumber>,
-    times: BTreeMap<ConsumerNumber, Instant>,
+    times: BTreeMap<ConsumerNumber, RefillTimes>,
+}
+
+struct RefillTimes {
+    started: Instant,
+    /// The latest settlements, newest first. They cover the largest window of `auto` mode.
+    settled: VecDeque<Instant>,
 }
 
 impl Refills {
     pub(super) fn note_consume(&self, consumer: ConsumerNumber) {
-        self.lock().times.insert(consumer, Instant::now());
+        let times = RefillTimes { started: Instant::now(), settled: VecDeque::new() };
+        self.lock().times.insert(consumer, times);
     }
 
     pub(super) fn note_delivery(&self, consumer: ConsumerNumber, tag: u64) {
@@ -43,9 +50,9 @@ impl Refills {
     pub(super) fn note_settlement(&self, tag: u64) {
         let mut tables = self.lock();
         let Some(consumer) = tables.consumers.remove(&tag) else { return };
-        if let Some(time) = tables.times.get_mut(&consumer) {
-            *time = Instant::now();
-        }
+        let Some(times) = tables.times.get_mut(&consumer) else { return };
+        times.settled.push_front(Instant::now());
+        times.settled.truncate(AUTO_PREFETCH_COUNT.into());
     }
 
     pub(super) fn note_cancel(&self, consumer: ConsumerNumber) {
@@ -53,7 +60,17 @@ impl Refills {
     }
 
     fn last(&self, consumer: ConsumerNumber) -> Instant {
-        self.lock().times.get(&consumer).copied().unwrap_or_else(Instant::now)
+        let tables = self.lock();
+        let Some(times) = tables.times.get(&consumer) else { return Instant::now() };
+        times.settled.front().copied().unwrap_or(times.started)
+    }
+
+    /// Returns whether the consumer has settled a whole window within [`IN_FLIGHT_TIMEOUT`].
+    fn has_settled_window(&self, consumer: ConsumerNumber, window: usize) -> bool {
+        let tables = self.lock();
+        let Some(times) = tables.times.get(&consumer) else { return false };
+        let recent = times.settled.iter().filter(|time| time.elapsed() < IN_FLIGHT_TIMEOUT);
+        recent.count() >= window
     }
 
     fn lock(&self) -> MutexGuard<'_, RefillTables> {
@@ -118,9 +135,11 @@ impl AmqpConsumer {
     ) -> Result<(), Error> {
         let window = usize::from(self.prefetch_count);
         let unsettled = self.collect_sent(channel, leftovers).await?;
-        // In `auto` mode the whole window is often refilled at once, and its first part would arrive
-        // before the cancellation.
-        let is_streaming = self.mode == AckMode::Auto && self.received.load(Ordering::Relaxed) > 0;
+        // A queue with a backlog keeps the window full, so it has sent nothing only if it has yet to
+        // process a whole window of ACKs. That is common in `auto` mode. Any other queue is drained,
+        // and waiting would take its new messages from the other consumers.
+        let is_streaming =
+            self.mode == AckMode::Auto && refills.has_settled_window(self.number, window);
         if unsettled == 0 && !is_streaming {
             return Ok(());
         }
