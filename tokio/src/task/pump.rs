@@ -3,6 +3,7 @@
 use core::future::{Future, poll_fn};
 use core::pin::{Pin, pin};
 use core::task::{Context, Poll, Waker};
+use core::time::Duration;
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -24,6 +25,9 @@ const TURNS_PER_YIELD: u32 = 32;
 /// A reader that is woken for this many bytes runs before the task reads on. It can then drop its
 /// messages, so that the read reuses their buffer. Fresh memory would cost page faults.
 const LARGE_DELIVERY_LEN: u64 = 20 << 10;
+/// That applies only if a reader was also woken this recently. A slower one may block the thread, and
+/// RabbitMQ closes a connection that is read only at such a pace.
+const QUICK_READER_INTERVAL: Duration = Duration::from_millis(20);
 /// The list of readers to wake keeps capacity for this many.
 const KEPT_READERS: usize = 64;
 
@@ -41,8 +45,11 @@ pub(super) struct Pump {
 struct Wire<'a> {
     engine: Arc<Mutex<Engine>>,
     link: Link<&'a mut Connection>,
-    /// The session's count of received bytes when a reader was last woken.
-    received_at_wake: u64,
+    /// Whether the runtime has several threads. Readers then run elsewhere, so yielding to them gains
+    /// nothing.
+    has_threads: bool,
+    /// When a reader was last woken, and how many bytes the session had received by then.
+    last_wake: Option<(Instant, u64)>,
 }
 
 /// What the connection task does after a turn.
@@ -92,17 +99,11 @@ impl Pump {
         &mut self,
         connection: &mut Connection,
     ) -> (CloseReason, Option<io::Error>) {
-        let engine = Arc::clone(&self.engine);
-        let mut wire = Wire { engine, link: Link::new(connection), received_at_wake: 0 };
         let has_threads = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
+        let engine = Arc::clone(&self.engine);
+        let mut wire = Wire { engine, link: Link::new(connection), has_threads, last_wake: None };
         loop {
-            // A reader can keep the thread for long, so heart-beats need a whole turn between two
-            // yields. With threads, the reader runs elsewhere and yielding gains nothing.
-            let may_yield = !has_threads && self.turns > 1;
-            let turn = |context: &mut Context<'_>| {
-                Poll::Ready(wire.turn(context, &mut self.readers, may_yield))
-            };
-            let next = poll_fn(turn).await;
+            let next = poll_fn(|context| Poll::Ready(wire.turn(context, &mut self.readers))).await;
             self.wake_readers();
             match next {
                 AfterTurn::Close(reason) => return (reason, wire.link.take_error()),
@@ -199,14 +200,8 @@ impl Drop for Pump {
 }
 
 impl Wire<'_> {
-    /// Takes instructions and events, then reads and writes. With `may_yield`, the readers of a large
-    /// delivery run first if there is nothing to write.
-    fn turn(
-        &mut self,
-        context: &mut Context<'_>,
-        readers: &mut Vec<ReadyReader>,
-        may_yield: bool,
-    ) -> AfterTurn {
+    /// Takes instructions and events, then reads and writes.
+    fn turn(&mut self, context: &mut Context<'_>, readers: &mut Vec<ReadyReader>) -> AfterTurn {
         let is_disconnecting =
             |state: &ClientState| state.live.as_ref().is_some_and(|live| live.is_disconnect_queued);
         let mut engine = lock(&self.engine);
@@ -226,12 +221,15 @@ impl Wire<'_> {
         let Some(protocol) = &mut state.protocol else {
             return AfterTurn::Close(CloseReason::Lost);
         };
-        if !readers.is_empty() {
+        if !readers.is_empty() && !self.has_threads {
             let received = protocol.stats().bytes_received;
-            let is_large = received.wrapping_sub(self.received_at_wake) >= LARGE_DELIVERY_LEN;
-            self.received_at_wake = received;
-            if may_yield && is_large && self.link.flushed() == queued_len(protocol) {
-                return AfterTurn::Yield;
+            if let Some((woken_at, received_then)) = self.last_wake.replace((now, received)) {
+                let is_large = received.wrapping_sub(received_then) >= LARGE_DELIVERY_LEN;
+                let is_quick = now - woken_at < QUICK_READER_INTERVAL;
+                // Output goes first, in case the reader keeps the thread for long.
+                if is_large && is_quick && self.link.flushed() == queued_len(protocol) {
+                    return AfterTurn::Yield;
+                }
             }
         }
         if state.live.is_some() {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use futures_util::FutureExt;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, Client, Error, HeartBeat, SendError};
+use stomp_tokio::{AckMode, Client, Error, HeartBeat, Overflow, SendError};
 use tokio::io::{AsyncWrite, DuplexStream, WriteHalf};
 use tokio::runtime::Builder;
 
@@ -146,7 +146,6 @@ async fn busy_reader_does_not_stop_heart_beats_or_acks() {
     }
 }
 
-/// The connection task yields to this reader after each message.
 #[tokio::test(start_paused = true)]
 async fn busy_reader_of_large_messages_does_not_stop_heart_beats_or_acks() {
     for acks in [false, true] {
@@ -161,6 +160,25 @@ async fn busy_reader_of_large_messages_does_not_stop_heart_beats_or_acks() {
             }
             assert!(!writes.take().is_empty(), "acks: {acks}");
         }
+    }
+}
+
+/// RabbitMQ closes a connection that is read only at the pace of slow jobs.
+#[tokio::test(start_paused = true)]
+async fn client_reads_ahead_of_a_reader_that_blocks() {
+    // The reader is slow from the start, or becomes slow.
+    for quick_jobs in [0, 20] {
+        let (client, _) = recorded_with_body(quick_jobs + 60, &"x".repeat(30_000)).await;
+        let mut jobs = client.subscribe("/queue/jobs").overflow(Overflow::Buffer).await.unwrap();
+        for _ in 0..quick_jobs {
+            jobs.next().await.unwrap();
+        }
+        for _ in 0..10 {
+            jobs.next().await.unwrap();
+            block_for(secs(1));
+        }
+        let messages = client.stats().await.unwrap().frames_received - 2;
+        assert!(messages > quick_jobs as u64 + 30, "{quick_jobs}: {messages}");
     }
 }
 
