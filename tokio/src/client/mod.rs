@@ -194,8 +194,8 @@ impl Client {
     /// earlier, so that many frames share a write. The tail of such a *burst* is written as soon as
     /// the connection task runs. Call `flush` if you are about to block its thread.
     ///
-    /// A [full subscription](crate::guide#slow-readers) stays paused, unless an earlier call waits
-    /// for the broker or the connection does not accept the frames at once.
+    /// It cannot overflow a [full subscription](crate::guide#slow-readers), unless an earlier call
+    /// waits for the broker or the connection does not accept the frames at once.
     ///
     /// # Errors
     ///

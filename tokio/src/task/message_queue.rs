@@ -7,12 +7,12 @@
 //! | waiting for the broker | reading pauses                                                        |
 //! |------------------------|-----------------------------------------------------------------------|
 //! | nobody                 | at the capacity; see [`MessageQueue::is_full`]                        |
-//! | a resubscribe          | at half of `max_parked_len`; see [`MessageQueue::is_near_limit`]      |
+//! | a resubscribe or flush | at half of `max_parked_len`; see [`MessageQueue::is_near_limit`]      |
 //! | another reader         | there too, for a time; see [`MessageQueue::reading_for_others`]       |
 //! | a call                 | never                                                                 |
 //!
-//! The last row that applies counts, and `ClientState::decide_reading` selects it. A flush waits
-//! for the broker only while the transport is blocked.
+//! The last row that applies counts, and `ClientState::decide_reading` selects it. A flush counts
+//! as a call only while the transport is blocked.
 //!
 //! A queue that exceeds `max_parked_len` although it could not pause gives up its stale messages.
 //! If that is not enough, its subscription ends.
@@ -124,7 +124,7 @@ pub(crate) enum Put {
 #[derive(Clone, Copy)]
 pub(crate) enum Waiter {
     Nobody,
-    Resubscribe,
+    ResubscribeOrFlush,
     Reader,
 }
 
@@ -298,7 +298,7 @@ impl MessageQueue {
         !reads_ahead || self.exceeds_half(&state)
     }
 
-    /// Returns whether reading pauses for this queue although a resubscribe is pending.
+    /// Returns whether reading pauses for this queue although a resubscribe or flush is pending.
     pub(crate) fn is_near_limit(&self) -> bool {
         let state = self.lock();
         !state.has_ended() && self.exceeds_half(&state)

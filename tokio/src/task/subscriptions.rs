@@ -334,14 +334,16 @@ impl Subscriptions {
     pub(super) fn reading(&mut self, waiter: Waiter, now: Instant) -> Reading {
         let candidates = match waiter {
             Waiter::Nobody => &mut self.maybe_full,
-            Waiter::Resubscribe => &mut self.maybe_near_limit,
+            Waiter::ResubscribeOrFlush => &mut self.maybe_near_limit,
             Waiter::Reader => &mut self.maybe_holding_back,
         };
         let paused = Reading::Paused { until: None };
         while let Some(key) = candidates.first() {
             let reading = match (self.entries.get(key), waiter) {
                 (Some(entry), Waiter::Nobody) if entry.messages.is_full() => paused,
-                (Some(entry), Waiter::Resubscribe) if entry.messages.is_near_limit() => paused,
+                (Some(entry), Waiter::ResubscribeOrFlush) if entry.messages.is_near_limit() => {
+                    paused
+                }
                 (Some(entry), Waiter::Reader) => entry.messages.reading_for_others(now),
                 _ => Reading::On,
             };

@@ -34,6 +34,25 @@ async fn reader_that_flushes_before_each_job_does_not_overflow() {
     }
 }
 
+/// RabbitMQ would close the connection of a slow reader, and lose its backlog in `auto` mode.
+#[tokio::test(start_paused = true)]
+async fn flushes_read_ahead_up_to_half_of_the_limit() {
+    for (limit, expected) in [(10_000_000, 100..101), (1_000_000, 40..52), (0, 1..3)] {
+        let broker = Broker::strict();
+        (0..100).for_each(|_| broker.put("/queue/jobs", vec![b'x'; 10_000]));
+        let client = broker.config().connect().await.unwrap();
+        let jobs = client.subscribe("/queue/jobs").capacity(1).max_parked_len(limit);
+        let jobs = jobs.await.unwrap();
+        for _ in 0..200 {
+            within_a_second(client.flush()).await.unwrap();
+            run_until_idle().await;
+        }
+        let messages = client.stats().await.unwrap().frames_received - 2;
+        assert!(expected.contains(&messages), "{limit}: {messages}");
+        assert_eq!(jobs.end_reason(), None);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn flush_reads_for_a_broker_that_writes_before_it_reads() {
     // The connection holds 4 KiB, so only the larger message blocks it.
@@ -51,11 +70,7 @@ async fn flush_reads_for_a_broker_that_writes_before_it_reads() {
         client.send("/b").body(vec![b'x'; len]).no_receipt().await.unwrap();
         within_a_second(client.flush()).await.unwrap();
         run_until_idle().await;
-        let messages = client.stats().await.unwrap().frames_received - 2;
-        assert_eq!(
-            (broker.is_finished(), messages),
-            (is_blocked, if is_blocked { 200 } else { 1 })
-        );
+        assert_eq!(broker.is_finished(), is_blocked);
         for number in 0..200 {
             let message = within_a_second(full.next()).await.unwrap();
             assert_eq!(message.body(), &format!("{number:1000}"));

@@ -21,9 +21,10 @@ impl ClientState {
         }
         let waiter = if self.signals.has_waiting_reader() {
             Waiter::Reader
-        } else if self.ledger.has_resubscribes() {
-            // The reader of a full queue may be waiting for the status `Active`.
-            Waiter::Resubscribe
+        } else if self.ledger.has_resubscribes() || self.ledger.has_flushes() {
+            // The reader of a full queue may be waiting for the status `Active`. One that flushes is
+            // about to pause, and RabbitMQ closes a connection that is not read.
+            Waiter::ResubscribeOrFlush
         } else {
             Waiter::Nobody
         };
