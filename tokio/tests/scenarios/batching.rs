@@ -10,9 +10,11 @@ use std::sync::{Arc, Mutex};
 use futures_util::FutureExt;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, Client, Error, HeartBeat, Overflow, SendError};
+use stomp_tokio::{AckMode, Client, Error, HeartBeat, SendError};
 use tokio::io::{AsyncWrite, DuplexStream, WriteHalf};
 use tokio::runtime::Builder;
+use tokio::task::unconstrained;
+use tokio::time::sleep;
 
 use crate::peer::{Peer, config, run_until_idle, secs};
 
@@ -165,20 +167,23 @@ async fn busy_reader_of_large_messages_does_not_stop_heart_beats_or_acks() {
 
 /// RabbitMQ closes a connection that is read only at the pace of slow jobs.
 #[tokio::test(start_paused = true)]
-async fn client_reads_ahead_of_a_reader_that_blocks() {
-    // The reader is slow from the start, or becomes slow.
-    for quick_jobs in [0, 20] {
-        let (client, _) = recorded_with_body(quick_jobs + 60, &"x".repeat(30_000)).await;
-        let mut jobs = client.subscribe("/queue/jobs").overflow(Overflow::Buffer).await.unwrap();
-        for _ in 0..quick_jobs {
+async fn client_reads_ahead_before_a_slow_reader_runs() {
+    let head = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/queue/jobs";
+    let message = format!("{head}\n\n{}\0", "x".repeat(100_000));
+    let (config, mut peer) = Peer::attach_with_buffer(config(), 550_000);
+    let (client, mut connection) = tokio::join!(config.connect(), peer.accept());
+    let client = client.unwrap();
+    let mut jobs = connection.confirm_subscribe(client.subscribe("/queue/jobs")).await;
+    for _ in 0..3 {
+        let mut write_five =
+            || (0..5).all(|_| unconstrained(connection.write(&message)).now_or_never().is_some());
+        assert!(write_five());
+        jobs.next().await.unwrap();
+        assert!(write_five(), "the connection is still full");
+        for _ in 1..10 {
             jobs.next().await.unwrap();
         }
-        for _ in 0..10 {
-            jobs.next().await.unwrap();
-            block_for(secs(1));
-        }
-        let messages = client.stats().await.unwrap().frames_received - 2;
-        assert!(messages > quick_jobs as u64 + 30, "{quick_jobs}: {messages}");
+        sleep(secs(1)).await;
     }
 }
 

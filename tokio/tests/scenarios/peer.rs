@@ -63,10 +63,15 @@ pub(crate) fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
 impl Peer {
     /// Returns a configuration that connects to a new peer, and that peer.
     pub(crate) fn attach(config: Config) -> (Config, Self) {
+        Self::attach_with_buffer(config, 4096)
+    }
+
+    /// Like `attach`, with connections that hold `len` bytes in each direction.
+    pub(crate) fn attach_with_buffer(config: Config, len: usize) -> (Config, Self) {
         stomp_test::open_files::raise_limit();
         let (sender, receiver) = mpsc::unbounded_channel();
         let config = config.connector(move |_| {
-            let (broker_end, client_end) = tokio::io::duplex(4096);
+            let (broker_end, client_end) = tokio::io::duplex(len);
             let refused = |_| std::io::ErrorKind::ConnectionRefused.into();
             ready(sender.send(broker_end).map(|()| client_end).map_err(refused))
         });
