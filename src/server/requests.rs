@@ -99,7 +99,11 @@ impl<I: Instant, T> Server<I, T> {
             Ok(None) => self.confirm(responder),
             Err(error) => {
                 let number = self.connection.stats().frames_received;
-                if let Some(answer) = ErrorFrame::about(frame.command(), number, &error) {
+                if let Some(mut answer) = ErrorFrame::about(frame.command(), number, &error) {
+                    // Without a prefix, an id of an earlier session can well be valid in this one.
+                    if error == ProtocolError::UnknownDelivery && self.deliveries.has_prefix() {
+                        answer.explanation.push_str("; ids do not survive a reconnect");
+                    }
                     self.queue_error(responder.receipt.as_ref(), &answer);
                 }
                 self.connection.close(CloseReason::Protocol(error));

@@ -39,6 +39,10 @@ impl IdPrefix {
         Self(prefix.into_boxed_bytes())
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Generates the ids of a delivery. One in `auto` mode has no slot.
     #[inline]
     pub(super) fn generate(&self, tag: u64, index: Option<Index>) -> GeneratedId<'_> {

@@ -186,6 +186,10 @@ impl<T> Deliveries<T> {
         self.prefix.generate(self.next_tag, (!is_auto).then(|| self.entries.next_index()))
     }
 
+    pub(super) fn has_prefix(&self) -> bool {
+        !self.prefix.is_empty()
+    }
+
     pub(super) fn has_chosen_ids(&self) -> bool {
         self.chosen.is_some()
     }

@@ -242,10 +242,9 @@ impl fmt::Display for ProtocolError {
             Self::UnknownTransaction => {
                 f.write_str("the transaction was never begun or has already ended")
             }
-            Self::UnknownDelivery => f.write_str(
-                "the message was never delivered or is already acknowledged; \
-                 ids do not survive a reconnect",
-            ),
+            Self::UnknownDelivery => {
+                f.write_str("the message was never delivered or is already acknowledged")
+            }
             Self::AckByMessageId(command) => write!(
                 f,
                 "{command} must use the ack header of the MESSAGE as its id, not the message-id"

@@ -25,11 +25,9 @@ fn answer(probe: &str, version: &str) -> String {
         ("SEND_no_destination" | "SUBSCRIBE_no_destination", _) => missing("destination"),
         ("SUBSCRIBE_no_id", "11" | "12") => error("invalid subscription", "id header required"),
         // 1.0 does not know NACK, but the dialect lets it pass.
-        ("ACK_unknown" | "NACK_unknown", _) => numbered(
-            "unknown ack id",
-            "the message was never delivered or is already acknowledged; \
-             ids do not survive a reconnect",
-        ),
+        ("ACK_unknown" | "NACK_unknown", _) => {
+            numbered("unknown ack id", "the message was never delivered or is already acknowledged")
+        }
         ("COMMIT_unknown" | "SEND_unknown_transaction", _) => {
             numbered("no such transaction", "the transaction was never begun or has already ended")
         }

@@ -54,6 +54,7 @@ fn config(script: &mut Script) -> ServerConfig {
         config = config.ignore_blank_body();
     }
     if script.one_in(20) {
+        script.log("message_id_prefix", "prefix-");
         config = config.message_id_prefix("prefix-");
     }
     match write_timeout {
