@@ -146,8 +146,8 @@ fn mangled_or_invented_id_is_refused() {
             format!("{own}x"),
             format!("'{own}'"),
             format!("{NEW}{own}"),
-            own[1..].to_owned(),
-            own[NEW.len()..].to_owned(),
+            own.split_at(1).1.to_owned(),
+            own.strip_prefix(NEW).unwrap().to_owned(),
             own.replace("1-0", "2-0"),
         ];
         let invented = ["order-2026-17", "data1-2", "7", "550e8400-e29b-41d4-a716-446655440000"];
