@@ -70,17 +70,15 @@ async fn prefetch_of_one_keeps_the_order_of_an_unrecognised_quorum_queue() {
     assert_short_sessions_keep_the_order(10, headers, "").await;
 }
 
-/// Returns a session whose subscriptions have drained the queue, and all wait when they end.
+/// Returns a session whose subscriptions have each received one message, which drained the queue.
 async fn worker_on_drained_queue(broker: &TestBroker, mode: &str) -> Wire {
-    // In `auto` mode that takes a whole prefetch window.
-    let count = if mode == "auto" { 10 * SUBSCRIPTIONS } else { SUBSCRIPTIONS };
     let mut worker = connected(broker).await;
     for id in 0..SUBSCRIPTIONS {
         worker.request(&format!("SUBSCRIBE\nid:{id}\n{QUORUM}\nack:{mode}\nreceipt:r\n\n\0")).await;
     }
     // The queue's consumers take turns.
-    worker.send(&format!("SEND\n{QUORUM}\n\n\0").repeat(count)).await;
-    for _ in 0..count {
+    worker.send(&format!("SEND\n{QUORUM}\n\n\0").repeat(SUBSCRIPTIONS)).await;
+    for _ in 0..SUBSCRIPTIONS {
         worker.receive().await;
     }
     worker
@@ -106,23 +104,29 @@ async fn waits_for_a_drained_quorum_queue_do_not_add_up() {
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn unsubscribing_from_a_drained_classic_queue_does_not_wait() {
-    assert_unsubscribing_does_not_wait("destination:/queue/b").await;
+    assert_unsubscribing_does_not_wait("destination:/queue/b", 1).await;
 }
 
 /// A consumer that waited would take new jobs, whose return counts towards the delivery limit.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn unsubscribing_from_a_quorum_queue_after_a_single_job_does_not_wait() {
-    assert_unsubscribing_does_not_wait(QUORUM).await;
+async fn auto_subscription_leaves_a_drained_quorum_queue_without_a_wait() {
+    // Ten jobs are a whole prefetch window.
+    for jobs in [1, 10] {
+        assert_unsubscribing_does_not_wait(QUORUM, jobs).await;
+    }
 }
 
-async fn assert_unsubscribing_does_not_wait(queue: &str) {
+async fn assert_unsubscribing_does_not_wait(queue: &str, jobs: usize) {
     let broker = start().await;
     let mut worker = connected(&broker).await;
     within(async {
         for _ in 0..SUBSCRIPTIONS {
-            worker.send(&format!("SUBSCRIBE\nid:0\n{queue}\n\n\0SEND\n{queue}\n\n\0")).await;
-            worker.receive().await;
+            worker.send(&format!("SUBSCRIBE\nid:0\n{queue}\n\n\0")).await;
+            worker.send(&format!("SEND\n{queue}\n\n\0").repeat(jobs)).await;
+            for _ in 0..jobs {
+                worker.receive().await;
+            }
             worker.request("UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0").await;
         }
     })

@@ -135,12 +135,13 @@ impl AmqpConsumer {
     ) -> Result<(), Error> {
         let window = usize::from(self.prefetch_count);
         let unsettled = self.collect_sent(channel, leftovers).await?;
-        // A queue with a backlog keeps the window full, so it has sent nothing only if it has yet to
-        // process a whole window of ACKs. That is common in `auto` mode. Any other queue is drained,
-        // and waiting would take its new messages from the other consumers.
-        let is_streaming =
-            self.mode == AckMode::Auto && refills.has_settled_window(self.number, window);
-        if unsettled == 0 && !is_streaming {
+        if unsettled == 0 {
+            // A queue with a backlog keeps the window full, so it has sent nothing only if it has yet
+            // to process a whole window of ACKs. That is common in `auto` mode. But the queue may
+            // also be drained, and a wait would take its new messages from the other consumers.
+            if self.mode == AckMode::Auto && refills.has_settled_window(self.number, window) {
+                self.wait_for_queue(channel, leftovers).await?;
+            }
             return Ok(());
         }
         let deadline = refills.last(self.number) + IN_FLIGHT_TIMEOUT;
@@ -165,7 +166,7 @@ impl AmqpConsumer {
     /// Waits until the queue has processed the earlier ACKs, by starting and cancelling a second
     /// consumer: the queue confirms that in order.
     ///
-    /// This is only the fallback, because that consumer can take a message, whose return counts
+    /// This is used sparingly, because that consumer can take a message, whose return counts
     /// towards the delivery limit.
     async fn wait_for_queue(
         &self,
