@@ -78,11 +78,22 @@ impl ErrorFrame {
     /// The offending id is not echoed, because any value from the client may be a misplaced
     /// credential.
     #[cold]
-    pub(super) fn about(command: Command, number: u64, error: &ProtocolError) -> Option<Self> {
+    pub(super) fn about(
+        command: Command,
+        number: u64,
+        error: &ProtocolError,
+        has_id_prefix: bool,
+    ) -> Option<Self> {
         let mut frame = Self::of(error)?;
-        if matches!(error, ProtocolError::UnknownDelivery | ProtocolError::UnknownTransaction) {
-            frame.explanation = format!("{command} (frame {number} of the connection): {error}");
-        }
+        let hint = match error {
+            // Without a prefix, an id of an earlier session can well be valid in this one.
+            ProtocolError::UnknownDelivery if has_id_prefix => {
+                "ids do not survive a reconnect, and in this session "
+            }
+            ProtocolError::UnknownDelivery | ProtocolError::UnknownTransaction => "",
+            _ => return Some(frame),
+        };
+        frame.explanation = format!("{command} (frame {number} of the connection): {hint}{error}");
         Some(frame)
     }
 

@@ -99,11 +99,9 @@ impl<I: Instant, T> Server<I, T> {
             Ok(None) => self.confirm(responder),
             Err(error) => {
                 let number = self.connection.stats().frames_received;
-                if let Some(mut answer) = ErrorFrame::about(frame.command(), number, &error) {
-                    // Without a prefix, an id of an earlier session can well be valid in this one.
-                    if error == ProtocolError::UnknownDelivery && self.deliveries.has_prefix() {
-                        answer.explanation.push_str("; ids do not survive a reconnect");
-                    }
+                let has_prefix = self.deliveries.has_prefix();
+                let answer = ErrorFrame::about(frame.command(), number, &error, has_prefix);
+                if let Some(answer) = answer {
                     self.queue_error(responder.receipt.as_ref(), &answer);
                 }
                 self.connection.close(CloseReason::Protocol(error));

@@ -130,7 +130,7 @@ fn late_ack_is_refused_by_a_strict_dialect_and_without_a_subscription() {
             [consumer(NEW, SPEC, version, "client").0, connected(NEW, LENIENT, version)]
         {
             let explanation = broker.refuses(&ack, "UnknownDelivery", "unknown ack id");
-            assert!(explanation.ends_with("ids do not survive a reconnect"), "{explanation}");
+            assert!(explanation.contains("ids do not survive a reconnect"), "{explanation}");
         }
     }
 }

@@ -112,8 +112,8 @@ async fn malformed_frame_error_has_line_and_receipt_id() {
 async fn unknown_or_duplicate_id_or_command_is_explained() {
     const UNKNOWN: &str = "unknown command at byte";
     let unknown = |byte, offset| format!("{UNKNOWN} {byte} of its line (stream offset {offset})");
-    let delivery = "the message was never delivered or is already acknowledged; \
-                    ids do not survive a reconnect";
+    let delivery = "ids do not survive a reconnect, and in this session \
+                    the message was never delivered or is already acknowledged";
     for (version, frame, message, body) in [
         (
             "1.2",
