@@ -55,11 +55,12 @@
 //! | Authenticating | `accept`, `fail` | none |
 //! | Connected | `confirm`, `confirm_with`, `fail`, `deliver`, `open_subscription`, `release` | outgoing heart-beat, heart-beat timeout, `write_timeout` |
 //! | Disconnecting | `confirm`, `confirm_with`, `fail`, `release` | outgoing heart-beat, `write_timeout` |
-//! | Closed | `release`, until the event `Closed` is returned | `close_timeout`, `write_timeout` |
+//! | Closed | none | `close_timeout`, `write_timeout` |
 //!
 //! In other states `deliver` and `open_subscription` fail with
 //! [`NotConnected`](crate::RequestError::NotConnected) or [`Ended`](crate::RequestError::Ended),
-//! and responses are ignored. EOF in the middle of a frame is invalid input.
+//! and responses are ignored. `release` works until the event `Closed` is returned. EOF in the middle
+//! of a frame is invalid input.
 //!
 //! The timeouts are in [`Limits`](crate::Limits), except for
 //! [`write_timeout`](ServerConfig::write_timeout), which runs only while output is blocked.
