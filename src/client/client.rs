@@ -38,8 +38,9 @@ use crate::version::Version;
 ///
 /// Ack tokens, transactions and receipt ids are valid only in the session that issued them.
 /// Subscription handles also survive [`reconnect`](Client::reconnect). Anywhere else they fail with
-/// [`UsageError::Stale`], even after their client was dropped. That variant describes the limits of
-/// the check on small targets.
+/// [`UsageError::Stale`], even after their client was dropped. On targets without atomic
+/// read-modify-write operations, such as `thumbv6m`, a new client may accept those of a dropped one,
+/// so drop them together with their client.
 pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feature = "std"))] I> {
     pub(crate) connection: Connection<I>,
     pub(super) state: SessionState,
@@ -210,8 +211,10 @@ impl<I: Instant> Client<I> {
 
     /// Returns the requests that are still waiting for a receipt, ordered by receipt id.
     ///
-    /// The list is final after [`Event::Closed`]. It excludes a request that an ERROR identified by
-    /// `receipt-id`.
+    /// The list is final after [`Event::Closed`]. It is not a list of what to resend: it excludes a
+    /// request that an ERROR identified by `receipt-id`, the confirmed SENDs of a
+    /// [transaction](crate::guide::client#transactions) that failed, and any SEND with an
+    /// [`untracked_receipt`](super::SendRequest::untracked_receipt).
     pub fn unconfirmed(&self) -> impl Iterator<Item = Unconfirmed> {
         self.receipts.unconfirmed(self.connection.outbox.written())
     }

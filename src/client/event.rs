@@ -23,8 +23,10 @@ pub enum Event {
     Connected(Connected),
     /// The broker delivered a message.
     Message(Message),
-    /// The broker has processed the request that asked for this receipt. In a transaction, keep the
-    /// request until COMMIT is confirmed.
+    /// The broker has processed the request that asked for this receipt.
+    ///
+    /// In a transaction, no single receipt proves that a message is stored. Keep the messages until
+    /// [the receipts of COMMIT and of every SEND](crate::guide::client#transactions) have arrived.
     ///
     /// [`Client::receipt_headers`](super::Client::receipt_headers) returns any further headers of
     /// the RECEIPT.

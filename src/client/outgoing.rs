@@ -103,15 +103,15 @@ impl<I: Instant> Client<I> {
     /// Between [`Client::reconnect`] and CONNECTED, this queues nothing and only prevents the
     /// resubscription. Use it to drop a subscription that the broker refuses in every session.
     ///
-    /// You can repeat an UNSUBSCRIBE that an earlier session left
-    /// [unconfirmed](Client::unconfirmed), using the same handle. Only the last
-    /// [`max_subscriptions`](crate::Limits::max_subscriptions) of them are remembered. Brokers can
-    /// only end a subscription of the current session, so the client first subscribes again, with
-    /// `client` mode in place of `auto` so that no message is consumed.
+    /// To finish deleting a durable subscription whose UNSUBSCRIBE an earlier session left
+    /// [unconfirmed](Client::unconfirmed), repeat the request with the same handle. The client
+    /// remembers the last [`max_subscriptions`](crate::Limits::max_subscriptions) such handles.
+    /// Brokers can only end a subscription of the current session, so the client first subscribes
+    /// again, with `client` mode in place of `auto` so that no message is consumed.
     ///
-    /// RabbitMQ holds messages that it delivers between the two frames until the connection closes.
-    /// So repeat only an UNSUBSCRIBE that has a lasting effect, such as deleting a durable
-    /// subscription. An ordinary subscription ended with its connection.
+    /// Do not repeat the UNSUBSCRIBE of an ordinary subscription. It ended with its connection, and
+    /// RabbitMQ would hold the messages that it delivers between the two frames until the new
+    /// connection closes.
     ///
     /// # Errors
     ///
@@ -190,7 +190,8 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues a NACK frame, which reports that a message was not consumed. The broker decides
-    /// whether to redeliver it.
+    /// whether to redeliver it. See [the guide](crate::guide::messaging#rejecting-a-message) for an
+    /// example.
     ///
     /// The caveats of [`Client::ack`] apply.
     ///

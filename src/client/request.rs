@@ -210,8 +210,13 @@ impl<'a> SendRequest<'a> {
     /// Requests a receipt that you track yourself, in place of [`receipt`](Self::receipt).
     ///
     /// The session keeps no record of it, so no limit or timeout applies, and the reply arrives as
-    /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt). Use it for receipts that may never
-    /// arrive: RabbitMQ confirms a transaction's SENDs only after COMMIT.
+    /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt). Use it if many receipts
+    /// [never arrive](crate::guide::pitfalls#the-receipt-of-a-send-in-a-transaction-does-not-arrive),
+    /// because tracked ones would add up to
+    /// [`max_pending_receipts`](crate::Limits::max_pending_receipts).
+    ///
+    /// [`Client::unconfirmed`](super::Client::unconfirmed) does not list it, so wait for the reply
+    /// yourself, with a timeout of your own, before you disconnect.
     ///
     /// Sending fails with [`UsageError::ReservedNumber`] if `id` has the form of the session's own
     /// ids: a positive decimal number, optionally preceded by `renewal-`.

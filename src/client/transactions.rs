@@ -13,7 +13,8 @@ impl<I: Instant> Client<I> {
     /// Queues a BEGIN frame and returns the new transaction.
     ///
     /// Attach it to [`SendRequest`]s and [`AckRequest`]s, then [commit](Client::commit) or
-    /// [abort](Client::abort) it. To add headers or a receipt, use [`Client::begin_with`].
+    /// [abort](Client::abort) it. To add headers or a receipt, use [`Client::begin_with`]. See
+    /// [the guide](crate::guide::messaging#transactions) for an example.
     ///
     /// # Errors
     ///
@@ -72,7 +73,8 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues a COMMIT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
-    /// [receipt](EndTransaction::receipt).
+    /// [receipt](EndTransaction::receipt). See [the guide](crate::guide::messaging#transactions) for
+    /// an example.
     ///
     /// # Errors
     ///
@@ -86,7 +88,7 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues an ABORT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
-    /// receipt.
+    /// receipt. See [the guide](crate::guide::messaging#transactions) for an example.
     ///
     /// # Errors
     ///
