@@ -12,46 +12,57 @@
 //!
 //! # Back-pressure
 //!
-//! These rules hold for all three drivers.
+//! *Work* is a value of your own that a driver waits for along with the session's events, such as the
+//! next message to send from a channel. You pass its source to [`Driver::poll_event_or`], or to
+//! `next_event_or` in the other two drivers, and get back either an event or work. The
+//! [guide](crate::guide::threads) has complete programs. This section applies to all three drivers.
 //!
-//! **A slow peer slows your work down.** Work is taken only while the session is connected and at
-//! most 64 KiB wait in the outbox, or half of [`max_outbox_len`](crate::Limits::max_outbox_len) if
-//! that is less. The rest of the outbox stays free for responses such as ACKs. Those that you queue
-//! while work waits do not count towards the 64 KiB.
+//! **A slow peer slows your work down.** The driver takes work only while the session is connected and
+//! at most 64 KiB wait in the outbox, its buffer of unwritten frames. If the peer reads slowly, your
+//! messages therefore stay in the channel, and a bounded channel makes its senders wait. The rest of
+//! the outbox stays free for your responses to events, such as ACKs. For that reason the threshold is
+//! never more than half of [`max_outbox_len`](crate::Limits::max_outbox_len).
 //!
-//! **If the peer stops reading, work resumes after 5 s, but only until the outbox is full.** Giving up
-//! then needs [a timeout of your own](crate::guide::threads). While a large frame is being flushed, the
-//! driver waits 5 s for each 64 KiB of it, and at most 60 s.
+//! When you get work, the outbox has capacity for a frame. So to wait for capacity alone, pass work
+//! that is always ready. The driver does not check other [limits](crate::Limits), so a frame can still
+//! be refused at `max_pending_receipts` or `max_unacknowledged`.
 //!
-//! **A source that cannot be slowed down needs the outbox as a buffer.** Passed as work, a broadcast
-//! channel would overflow during a burst, although the peer keeps reading. Receive from it in another
-//! branch of `select!`, and queue each item at once. Pass it as work only when the outbox is near
-//! `max_outbox_len`, which bounds the memory of each connection. End the session if a frame is refused
-//! as [`Full`](crate::RequestError::Full), or if the channel reports lost items. If it is refused as
-//! [`Ended`](crate::RequestError::Ended), drop the item and keep taking events: the peer is leaving, and
-//! ending the session would discard its last requests. The
-//! [chat server](crate::guide::websocket#a-chat-server-on-axum) does this in
-//! `examples/programs/src/bin/chat.rs`.
+//! **A future that you pass as work must be cancel safe**, because it is dropped whenever an event
+//! comes first. A channel's `recv` is safe. A future that removes a message from a database would lose
+//! that message, so run it in a task of its own and pass on its result through a channel, as the
+//! guide's [store](crate::guide::store) does.
 //!
-//! **A future that you pass as work must be cancel safe**, because it is dropped at each event. Run
-//! any other in a task of its own, and pass a channel's `recv`, as the [store](crate::guide::store)
-//! does.
+//! ## If the peer stops reading
 //!
-//! **To wait for capacity**, pass work that is ready at once. It is returned when a frame can be
-//! queued. Capacity covers only the outbox: check other [limits](crate::Limits) yourself, such as
-//! `max_pending_receipts` and `max_unacknowledged`.
+//! If the driver held work back for ever, your loop would never see that its channel has ended, and
+//! would never disconnect. So when nothing could be written for 5 s, the driver takes work again,
+//! until the outbox is full. If you have more to send than the outbox holds, the loop still blocks,
+//! and you need [a timeout](crate::guide::threads#if-the-broker-stops-reading) to give up.
 //!
-//! **To slow the peer down**, pause events with [`Driver::poll_activity`] or the other drivers'
-//! `next_activity`. Writing, heart-beats and work continue. Reading continues until the inbox
-//! exceeds [`max_inbox_len`](crate::Limits::max_inbox_len), and the peer's heart-beats are checked
-//! only until then. [`Activity::Ending`] reports a connection that ends meanwhile. On RabbitMQ, a pause
-//! [needs ACKs and a prefetch](crate::guide::pitfalls#a-slow-handler-gets-handled-messages-again).
+//! A WebSocket takes a whole frame at once and hides its progress, so a slow peer can look like one
+//! that has stopped. After a large frame, the driver therefore waits 5 s for each 64 KiB of it, up to
+//! 60 s.
 //!
-//! **A client is silent after DISCONNECT.** A paused server has not seen that frame yet, and so
-//! reports [`PeerSilent`](crate::CloseReason::PeerSilent). Do not drop the driver then, or the last
-//! requests are lost. Work stops until you have resumed and reached DISCONNECT. If resuming depends on
-//! work, restart the timeout with [`handle_partial_input`](Session::handle_partial_input), as the
-//! [gateway](crate::guide::gateway) does in `examples/programs/src/bin/gateway.rs`.
+//! ## Slowing the peer down
+//!
+//! If you cannot handle another event yet, *pause* events: call [`Driver::poll_activity`], or
+//! `next_activity` in the other two drivers, with `is_paused` set. The driver still writes, sends
+//! heart-beats and takes work. Incoming frames collect in the inbox, its buffer of undecoded input.
+//! Once that exceeds [`max_inbox_len`](crate::Limits::max_inbox_len), the driver stops reading, so the
+//! peer has to wait. It then cannot see the peer's heart-beats, and stops checking them. If the
+//! connection ends during a pause, you get [`Activity::Ending`].
+//!
+//! **RabbitMQ closes a connection that you stop reading**, and redelivers its unacknowledged messages.
+//! Before you pause a consumer, subscribe with
+//! [ACKs and a prefetch](crate::guide::pitfalls#a-slow-handler-gets-handled-messages-again), and raise
+//! `max_inbox_len` above the size of all prefetched messages, including their headers. The driver then
+//! never has to stop reading. For a prefetch of 32 and messages of 500 kB, 20 MB is enough.
+//!
+//! **A paused server can mistake a client that is leaving for a dead one.** A client sends no
+//! heart-beats after DISCONNECT. If that frame is still in the inbox, the server reports
+//! [`PeerSilent`](crate::CloseReason::PeerSilent) and stops taking work. Dropping the driver would
+//! lose the client's last requests, so resume events and handle them until `Closed`. If you cannot
+//! resume without work, [restart the timeout](Session::handle_partial_input).
 
 mod link;
 mod schedule;

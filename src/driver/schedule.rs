@@ -59,8 +59,8 @@ pub enum Activity<E, W> {
     /// This is returned once, and again if the reason changes, for example from `Eof` to `Lost`.
     /// The blocking driver also repeats it [when it is woken](crate::blocking::Driver::next_activity).
     /// `Closed` can have another reason, because the remaining frames may include DISCONNECT or
-    /// ERROR. In particular, a client is [silent after DISCONNECT](super#back-pressure). A silent
-    /// peer that sends again before you resume keeps its session.
+    /// ERROR. In particular, a client is [silent after DISCONNECT](super#slowing-the-peer-down).
+    /// A silent peer that sends again before you resume keeps its session.
     Ending(CloseReason),
 }
 

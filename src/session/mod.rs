@@ -92,8 +92,13 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     ///
     /// Call it only if new bytes were read, or a dead peer is never noticed. If your WebSocket
     /// library does not report that, wrap its socket in a reader that sets a flag. Whether pings
-    /// and pongs count is up to you. A server that has paused events may also call it, because the
-    /// client's DISCONNECT may be among them.
+    /// and pongs count is up to you.
+    ///
+    /// A server that has [paused events](crate::driver#slowing-the-peer-down) may also call it when
+    /// the client is silent, because the client's DISCONNECT may be among those events. Heart-beats
+    /// then no longer detect a client that has frozen, so also set
+    /// [`strict_write_timeout`](crate::ServerConfig::strict_write_timeout). With the default write
+    /// timeout, such a session would stay open for ever.
     fn handle_partial_input(&mut self);
 
     /// Reports that the peer closed its sending direction. Earlier input is still delivered.
