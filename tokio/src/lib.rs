@@ -2,6 +2,7 @@
 // module `testing` needs a feature, so its link is the published address.
 //! [servers' pitfalls]: crate::guide::pitfalls
 //! [guide-page]: crate::guide
+//! [introduction-page]: stomp_proto::guide
 //! [pitfalls-page]: crate::guide::pitfalls
 //! [servers-page]: crate::guide::servers
 //! [testing-page]: https://docs.rs/stomp-tokio/latest/stomp_tokio/testing/
@@ -42,6 +43,7 @@ pub mod testing;
 // A page links to another by its file, for readers of the repository. The first definition of a link
 // counts, so the doc comments below replace those links for rustdoc.
 /// [a-commit-applies-the-acks-of-another-transaction]: crate::guide::pitfalls#a-commit-applies-the-acks-of-another-transaction
+/// [a-failed-commit-applies-in-part]: crate::guide::pitfalls#a-failed-commit-applies-in-part
 /// [a-forwarded-message-is-refused-or-its-copy-vanishes]: crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes
 /// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack
 /// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen

@@ -54,9 +54,12 @@ pub struct Subscribe<'a> {
 /// * those of a subscription that ends while 16 transactions are open on `stomp-broker`, which
 ///   allows no more;
 /// * messages of a quorum queue whose `x-delivery-count` is above 0, to protect them from its
-///   [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). On RabbitMQ 4.3 only a lost session raises
+///   [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). On RabbitMQ 4.3 only the end of a session raises
 ///   that count. On 4.2 a NACK does too, so there a message is returned once, and a queue with a
 ///   limit of 1 deletes it unless its next delivery is acknowledged.
+///
+/// According to RabbitMQ's source, a quorum queue can reorder returned messages: 4.2 puts them at the
+/// back if the queue has no delivery limit, and on 4.3 a delayed-retry policy delays them.
 ///
 /// To have nothing to return, [stop after a job](crate::guide::servers#stopping-after-a-job).
 pub struct Subscription {

@@ -32,9 +32,9 @@ use crate::task::unacked::Verdict;
 ///
 /// # Atomicity depends on the broker
 ///
-/// * After a failed commit, RabbitMQ and ActiveMQ may have applied a part of the transaction, such
-///   as the ACK of a job without its result. If that must not happen, acknowledge the job after the
-///   commit has succeeded.
+/// * After a failed commit, RabbitMQ and ActiveMQ may have applied a part of the transaction. **If
+///   they refuse a job's result, they can still apply its ACK, and the job is lost.** To prevent
+///   that, call [`Message::ack`] after the commit has succeeded, instead of [`Transaction::ack`].
 /// * After a crash, RabbitMQ can redeliver a job although its commit has succeeded.
 /// * In `client` mode, a commit on ActiveMQ also applies the acknowledgements of the connection's
 ///   other open transactions. Use [`Transaction::hold_acks`].
@@ -84,6 +84,8 @@ impl Transaction {
 
     /// Acknowledges a message as part of the transaction.
     ///
+    /// The ACK [can take effect](Self#atomicity-depends-on-the-broker) although the commit fails.
+    ///
     /// After an abort the message is unacknowledged again. Artemis, and ActiveMQ in `client` mode,
     /// [may need](Self#atomicity-depends-on-the-broker) [`hold_acks`](Self::hold_acks) for that.
     ///
@@ -121,7 +123,7 @@ impl Transaction {
     }
 
     /// Commits the transaction, and waits until the broker has confirmed COMMIT and every message
-    /// that was queued in it.
+    /// in it that [asks for a receipt](TransactionSend::receipt), as all do by default.
     ///
     /// If [receipts are off](crate::Config::receipts), `Ok` only means that COMMIT is queued. If
     /// the future is dropped, the transaction may still be committed.
@@ -217,6 +219,9 @@ impl TransactionSend<'_> {
 
     /// Sets whether this message asks for a receipt, for which [`Transaction::commit`] then waits.
     /// The default is [`Config::receipts`](crate::Config::receipts).
+    ///
+    /// Without one, `commit` can succeed although the message is lost, because RabbitMQ confirms
+    /// COMMIT before it stores the messages.
     pub fn receipt(mut self, has_receipt: bool) -> Self {
         self.draft.message.has_receipt = has_receipt;
         self
