@@ -133,6 +133,36 @@ fn request_is_answered_while_a_backlog_refills_the_outbox() {
     }
 }
 
+/// Each of these requests makes a message available, which must not refill the outbox before the next
+/// request is handled.
+#[test]
+fn disconnect_is_answered_after_requests_that_add_to_a_backlog() {
+    let requests: [fn(&str) -> String; 5] = [
+        |id| format!("NACK\nid:{id}\n\n\0"),
+        |_| SEND.to_owned(),
+        |id| format!("SUBSCRIBE\nid:{id}\ndestination:/queue/a\nack:client\n\n\0"),
+        |id| {
+            let send = format!("SEND\ndestination:/queue/a\ntransaction:{id}\n\nhi\0");
+            format!("BEGIN\ntransaction:{id}\n\n\0{send}COMMIT\ntransaction:{id}\n\n\0")
+        },
+        |id| format!("ACK\nid:{id}\n\n\0"),
+    ];
+    for request in requests {
+        let now = Duration::ZERO;
+        let mut broker = with_backlog(Limits { max_outbox_len: 1000, ..Limits::SERVER });
+        let subscribe = "SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client-individual\n\n\0";
+        let first = broker.turn(0, now, subscribe);
+        let ids: Vec<_> = first.lines().filter_map(|line| line.strip_prefix("ack:")).collect();
+        assert!(ids.len() > 2, "{first}");
+        let mut input: String = ids.iter().map(|id| request(id)).collect();
+        input += DISCONNECT;
+
+        // The first turn writes the messages that were queued before the requests arrived.
+        broker.turn(0, now, &input);
+        assert_eq!(broker.turn(0, now, ""), "RECEIPT\nreceipt-id:d\n\n\0", "{input}");
+    }
+}
+
 #[test]
 fn backlog_is_delivered_after_writes_and_acks_free_capacity() {
     for limits in [

@@ -22,6 +22,25 @@ struct Queue {
     consumers: VecDeque<(usize, SubscriptionId)>,
 }
 
+impl Queue {
+    /// Consumers take turns. If all refuse the message, it waits.
+    fn dispatch(&mut self, sessions: &mut [Server<Duration, Message>]) {
+        'messages: while let Some(mut message) = self.waiting.pop_front() {
+            for _ in 0..self.consumers.len() {
+                self.consumers.rotate_left(1);
+                let Some(&(who, subscription)) = self.consumers.back() else { break };
+                let delivery = message.delivery.clone();
+                match sessions[who].deliver(subscription, &delivery, message) {
+                    Ok(_) => continue 'messages,
+                    Err(Refused { value, .. }) => message = value,
+                }
+            }
+            self.waiting.push_front(message);
+            break;
+        }
+    }
+}
+
 /// A broker with its queues in memory. A number identifies a session.
 #[derive(Default)]
 struct Broker {
@@ -55,9 +74,8 @@ impl Broker {
             Event::Subscribe { frame, responder } => {
                 session.confirm(responder);
                 let queue = frame.destination().into_owned();
-                let consumers = &mut self.queues.entry(queue.clone()).or_default().consumers;
+                let consumers = &mut self.queues.entry(queue).or_default().consumers;
                 consumers.push_back((who, frame.subscription()));
-                self.dispatch(&queue);
             }
             Event::Unsubscribe { frame, responder } => {
                 let open = session.release(frame.subscription());
@@ -97,38 +115,14 @@ impl Broker {
         let queue = frame.destination().into_owned();
         let delivery = Delivery::relay(frame).build();
         let waiting = &mut self.queues.entry(queue.clone()).or_default().waiting;
-        waiting.push_back(Message { queue: queue.clone(), delivery });
-        self.dispatch(&queue);
+        waiting.push_back(Message { queue, delivery });
     }
 
     /// Puts unacknowledged messages back at the front of their queues, in order.
     fn requeue(&mut self, open: Vec<UnackedDelivery<Message>>) {
-        let mut queues = Vec::new();
         for UnackedDelivery { value, .. } in open.into_iter().rev() {
-            queues.push(value.queue.clone());
             let queue = self.queues.entry(value.queue.clone()).or_default();
             queue.waiting.push_front(value);
-        }
-        for queue in &queues {
-            self.dispatch(queue);
-        }
-    }
-
-    /// Consumers take turns. If all refuse the message, it waits.
-    fn dispatch(&mut self, queue: &str) {
-        let Some(queue) = self.queues.get_mut(queue) else { return };
-        'messages: while let Some(mut message) = queue.waiting.pop_front() {
-            for _ in 0..queue.consumers.len() {
-                queue.consumers.rotate_left(1);
-                let Some(&(who, subscription)) = queue.consumers.back() else { break };
-                let delivery = message.delivery.clone();
-                match self.sessions[who].deliver(subscription, &delivery, message) {
-                    Ok(_) => continue 'messages,
-                    Err(Refused { value, .. }) => message = value,
-                }
-            }
-            queue.waiting.push_front(message);
-            break;
         }
     }
 
@@ -137,17 +131,17 @@ impl Broker {
         self.sessions[who].receive(bytes.as_bytes());
         self.poll(who, now);
         let written = self.written(who);
-        // A full outbox blocks requests, so handle them before refilling it.
         self.poll(who, now);
-        for queue in self.queues.keys().cloned().collect::<Vec<_>>() {
-            self.dispatch(&queue);
-        }
         written
     }
 
     fn poll(&mut self, who: usize, now: Duration) {
         while let Some(event) = self.sessions[who].poll_event(now) {
             self.handle(who, event);
+        }
+        // A full outbox blocks requests, so handle all of them before refilling it.
+        for queue in self.queues.values_mut() {
+            queue.dispatch(&mut self.sessions);
         }
     }
 
