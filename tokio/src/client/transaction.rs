@@ -24,8 +24,8 @@ use crate::task::unacked::Verdict;
 /// # async fn work(client: Client, job: Message) -> Result<(), Error> {
 /// let transaction = client.begin().await?;
 /// transaction.send("/queue/results").header("persistent", "true").body("done").await?;
-/// transaction.ack(&job).await?;
 /// transaction.commit().await?;
+/// job.ack().await?;
 /// # Ok(())
 /// # }
 /// ```
