@@ -4,6 +4,8 @@
 //! transactions. Its state machines use no socket, clock or thread, so they run on any runtime,
 //! in WebAssembly and without `std`.
 //!
+//! **New to STOMP or to sans-IO libraries? Start with the [guide].**
+//!
 //! If you want an async client that connects and reconnects by itself, use
 //! [`stomp-tokio`](https://docs.rs/stomp-tokio), which is built on this crate.
 //!
@@ -55,7 +57,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The **[guide]** continues with [TLS, tokio and other runtimes](guide::loops),
+//! The guide also covers [TLS, tokio and other runtimes](guide::loops),
 //! [WebSocket](guide::websocket), [clients](guide::client) and [brokers](guide::broker). To put the
 //! crate behind an API of your own, read [Inside your own library](guide::library). If a server does
 //! something unexpected, look up the symptom in [Pitfalls](guide::pitfalls).

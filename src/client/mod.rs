@@ -4,6 +4,9 @@
 //! [`Event`]s. It does no I/O: a driver moves the bytes with the methods of
 //! [`Session`](crate::Session).
 //!
+//! For examples, read the guide's [introduction](crate::guide), then
+//! [`messaging`](crate::guide::messaging) and [`client`](crate::guide::client).
+//!
 //! # States
 //!
 //! A name in brackets is the [`CloseReason`](crate::CloseReason) of [`Event::Closed`].
@@ -44,7 +47,8 @@
 //! | Disconnecting | `reconnect` | `disconnect_timeout`, `max_disconnect_timeout`, heart-beat timeout, `receipt_timeout` |
 //! | Closed | `reconnect` | `close_timeout` |
 //!
-//! ¹ Except for [a side effect of UNSUBSCRIBE](Notice::SubscriptionNotFound).
+//! ¹ Except for ["Subscription not found"](Notice::SubscriptionNotFound), which RabbitMQ sends for
+//! each message that was in flight when you unsubscribed.
 //!
 //! ² Only after `reconnect`, to [prevent a resubscription](Client::unsubscribe).
 //!
@@ -57,59 +61,6 @@
 //! [`receipt_timeout`](ClientConfig::receipt_timeout) are off by default, and the latter does not
 //! end the session. `close_timeout` also starts in any state when one direction of the transport
 //! ends. If it expires, the transport counts as failed.
-//!
-//! # Example
-//!
-//! ```
-//! use core::time::Duration;
-//! use stomp_proto::client::{AckMode, AckRequest, Event, SendRequest, SubscribeRequest};
-//! use stomp_proto::{Client, ClientConfig, RequestError};
-//! # fn main() -> Result<(), RequestError> {
-//! let now = Duration::ZERO;
-//! let mut client = Client::new(ClientConfig::new("broker").login("alice").passcode("hush"), now)?;
-//! # let mut answers = [
-//! #     "CONNECTED\nversion:1.2\n\n\0",
-//! #     "MESSAGE\nsubscription:1\nmessage-id:m\nack:a\ndestination:/queue/a\n\nhi\0",
-//! #     "RECEIPT\nreceipt-id:1\n\n\0",
-//! #     "RECEIPT\nreceipt-id:2\n\n\0",
-//! #     "RECEIPT\nreceipt-id:3\n\n\0",
-//! # ].into_iter();
-//! # let mut read = |client: &mut Client<_>| client.receive(answers.next().unwrap_or("").as_bytes());
-//! let mut is_acknowledged = false;
-//! loop {
-//!     // Write the outbox, read from the socket, then:
-//!     # while client.outbox().next_frame().is_some() {}
-//!     # read(&mut client);
-//!     while let Some(event) = client.poll_event(now) {
-//!         match event {
-//!             Event::Connected(_) => {
-//!                 let subscription = SubscribeRequest::new("/queue/a").ack_mode(AckMode::Client);
-//!                 client.subscribe(&subscription)?;
-//!                 let receipt = client.next_receipt();
-//!                 client.send(&SendRequest::new("/queue/a").body("hi").receipt(receipt))?;
-//!             }
-//!             Event::Message(message) => {
-//!                 assert_eq!(message.body(), "hi");
-//!                 if let Some(token) = message.token() {
-//!                     let receipt = client.next_receipt();
-//!                     client.ack(AckRequest::new(&token).receipt(receipt))?;
-//!                     is_acknowledged = true;
-//!                 }
-//!             }
-//!             // DISCONNECT does not wait for earlier receipts, so it follows the last one.
-//!             Event::Receipt(_) if is_acknowledged && client.unconfirmed().next().is_none() => {
-//!                 client.disconnect(now)?;
-//!             }
-//!             Event::Receipt(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => {}
-//!             Event::Closed(reason) => {
-//!                 assert_eq!(reason.to_string(), "disconnected");
-//!                 return Ok(());
-//!             }
-//!         }
-//!     }
-//! }
-//! # }
-//! ```
 
 #[expect(clippy::module_inception, reason = "the file is named after its type")]
 mod client;

@@ -2,7 +2,7 @@
 //!
 //! [`Decoder`] buffers its input and returns owned frames. [`Scanner`] works on a buffer that you
 //! own. In this module, the *head* of a frame is everything before its body: the command line, the
-//! header lines and the empty line.
+//! header lines and the empty line. The [guide](crate::guide::codec) has examples.
 //!
 //! Decoding guarantees:
 //!

@@ -1,50 +1,77 @@
-//! A guide with complete, tested programs.
-//!
-//! | topic | page |
-//! |---|---|
-//! | running a session on a socket: blocking, TLS, tokio, smol, WebAssembly | [`loops`] |
-//! | a WebSocket server on axum, and a WebSocket client | [`websocket`] |
-//! | sending from other threads or tasks | [`threads`] |
-//! | a client that sends, subscribes, acknowledges and reconnects | [`client`] |
-//! | a library of your own, with a `Stream`, a `Sink` and its callers' ids | [`library`] |
-//! | a broker | [`broker`] |
-//! | a broker whose store answers asynchronously | [`store`] |
-//! | a gateway between clients and a broker | [`gateway`] |
-//! | small devices without `std` | [`embedded`] |
-//! | an async client without `std`, for embassy | [`embassy`] |
-//! | handling errors | [`errors`] |
-//! | what real servers do that you would not expect | [`pitfalls`] |
-//! | testing your own code | [`testing`](crate::testing) |
-//!
-//! Each page can be read on its own. The `client`, `broker` and `embedded` pages pass bytes in and
-//! out by hand, so that you can see what is on the wire.
-
 // The tests of examples/programs check that each page shows or links the programs that the tests run.
 //
 // A page links to another by its file, for readers of the repository. The first definition of a link
 // counts, so the doc comments below replace those links for rustdoc. If rustdoc does not show the file,
 // the link's text names it, and the link leads to its own section.
 
+//! [a-short-client]: crate::guide::client#a-short-client
+//! [broker-page]: crate::guide::broker
+//! [client-page]: crate::guide::client
+//! [codec-page]: crate::guide::codec
+//! [embassy-page]: crate::guide::embassy
+//! [embedded-page]: crate::guide::embedded
+//! [errors-page]: crate::guide::errors
+//! [gateway-page]: crate::guide::gateway
+//! [library-page]: crate::guide::library
+//! [loops-page]: crate::guide::loops
+//! [messaging-page]: crate::guide::messaging
+//! [pitfalls-page]: crate::guide::pitfalls
+//! [receipts]: crate::guide::messaging#receipts
+//! [store-page]: crate::guide::store
+//! [threads-page]: crate::guide::threads
+//! [versions-page]: crate::guide::versions
+//! [websocket-page]: crate::guide::websocket
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("introduction.md"))]
+
+/// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack
 /// [a-slow-handler-gets-handled-messages-again]: crate::guide::pitfalls#a-slow-handler-gets-handled-messages-again
+/// [an-ack-removes-another-subscriptions-messages]: crate::guide::pitfalls#an-ack-removes-another-subscriptions-messages
+/// [client-page]: crate::guide::client
+/// [committing-safely]: crate::guide::client#transactions
+/// [introduction-page]: crate::guide
+/// [reconnecting]: crate::guide::client#reconnecting
+///
+#[cfg(any(doc, doctest))]
+#[doc = include_str!("messaging.md")]
+pub mod messaging {}
+
+#[cfg(any(doc, doctest))]
+#[doc = include_str!("versions.md")]
+pub mod versions {}
+
+/// [codec-source]: #following-the-handshake
+/// [header-escapes]: crate::guide::versions#header-escapes
+///
+#[cfg(any(doc, doctest))]
+#[doc = include_str!("codec.md")]
+pub mod codec {}
+
+// Its first program needs `std`.
+/// [a-blocking-client]: crate::guide::loops#a-blocking-client
 /// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
 /// [errors-page]: crate::guide::errors
+/// [heart-beats]: crate::guide::messaging#heart-beats
 /// [loops-page]: crate::guide::loops
+/// [messaging-page]: crate::guide::messaging
 /// [pitfalls-page]: crate::guide::pitfalls
+/// [prefetch]: crate::guide::messaging#prefetch
 /// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
+/// [the-receipt-of-a-send-in-a-transaction-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-a-send-in-a-transaction-does-not-arrive
 /// [the-receipt-of-an-ack-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive
 /// [the-standby-gets-jobs-out-of-order]: crate::guide::pitfalls#the-standby-gets-jobs-out-of-order
 /// [threads-page]: crate::guide::threads
+/// [transactions]: crate::guide::messaging#transactions
 ///
-#[cfg(any(doc, doctest))]
+#[cfg(any(all(doc, not(doctest)), all(doctest, feature = "std")))]
 #[doc = include_str!("client.md")]
 pub mod client {}
 
 /// [a-server-on-tokio]: crate::guide::loops#a-server-on-tokio
 /// [back-pressure]: crate::driver#back-pressure
-/// [gateway-page]: crate::guide::gateway
-/// [late-answers]: crate::server::Responder#late-answers
 /// [store-page]: crate::guide::store
 /// [time]: crate::guide::client#time
+/// [where-values-come-back]: crate::guide::store#where-values-come-back
 ///
 #[cfg(any(doc, doctest))]
 #[doc = include_str!("broker.md")]
@@ -80,7 +107,8 @@ pub mod websocket {}
 #[doc = include_str!("threads.md")]
 pub mod threads {}
 
-/// [an-asynchronous-store]: crate::guide::broker#an-asynchronous-store
+/// [back-pressure]: crate::driver#back-pressure
+/// [late-answers]: crate::server::Responder#late-answers
 /// [store-source]: #the-program
 ///
 #[cfg(all(doc, not(doctest)))]
@@ -105,15 +133,14 @@ pub mod gateway {}
 pub mod embassy {}
 
 /// [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
-/// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
-/// [an-ack-removes-another-subscriptions-messages]: crate::guide::pitfalls#an-ack-removes-another-subscriptions-messages
 /// [client-states]: crate::client#states
+/// [codec-page]: crate::guide::codec
+/// [disconnecting]: crate::guide::client#disconnecting
 /// [errors-page]: crate::guide::errors
 /// [library-source]: #two-tasks-on-a-real-broker
-/// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
+/// [prefetch]: crate::guide::messaging#prefetch
+/// [reconnecting]: crate::guide::client#reconnecting
 /// [the-receipt-of-a-send-in-a-transaction-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-a-send-in-a-transaction-does-not-arrive
-/// [the-receipt-of-an-ack-does-not-arrive]: crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive
-/// [the-standby-gets-jobs-out-of-order]: crate::guide::pitfalls#the-standby-gets-jobs-out-of-order
 ///
 #[cfg(all(doc, not(doctest)))]
 #[doc = include_str!("library.md")]
@@ -134,6 +161,7 @@ pub mod errors {}
 /// [disconnecting]: https://docs.rs/stomp-proto/latest/stomp_proto/guide/client/#disconnecting
 /// [guarantees]: #a-websocket-closes-without-an-error
 /// [stopping-after-a-job]: https://docs.rs/stomp-tokio/latest/stomp_tokio/guide/servers/#stopping-after-a-job
+/// [transactions]: https://docs.rs/stomp-proto/latest/stomp_proto/guide/client/#transactions
 ///
 #[doc = include_str!("pitfalls.md")]
 pub mod pitfalls {}

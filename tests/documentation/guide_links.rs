@@ -46,6 +46,10 @@ fn a_missing_heading_or_page_is_reported() {
         (&core, &format!("{PUBLISHED_TOKIO}#a-worker"), Some(true)),
         (&core, &format!("{PUBLISHED_TOKIO}guide/servers/#spring"), Some(true)),
         (&core, &format!("{PUBLISHED_TOKIO}guide/#spring"), Some(false)),
+        (&core, "crate::guide#connecting", Some(true)),
+        (&core, "crate::guide#stopping", Some(false)),
+        (&tokio, "stomp_proto::guide#connecting", Some(true)),
+        (&tokio, &format!("{PUBLISHED_GUIDE}#connecting"), Some(true)),
         (&core, "guide::client#time", Some(true)),
         (&core, "crate::guide::errors#time", Some(false)),
         (&core, "crate::guide::servers#spring", Some(false)),
@@ -90,7 +94,8 @@ fn check(package: &Path, link: &str) -> Option<bool> {
 pub(crate) fn page_of(package: &Path, path: &str) -> Option<PathBuf> {
     let page = |package: &Path, name: &str| package.join(format!("src/guide/{name}.md"));
     if let Some(rest) = path.strip_prefix(PUBLISHED_GUIDE) {
-        return Some(page(&root(), rest.split('/').next()?));
+        let name = rest.split('/').next().filter(|name| !name.is_empty() && *name != "index.html");
+        return Some(page(&root(), name.unwrap_or("introduction")));
     }
     if let Some(rest) = path.strip_prefix(PUBLISHED_TOKIO) {
         let tokio = root().join("tokio");
@@ -108,7 +113,10 @@ pub(crate) fn page_of(package: &Path, path: &str) -> Option<PathBuf> {
         ["stomp_proto", "guide", name] | [.., "guide", name @ "pitfalls"] => {
             Some(page(&root(), name))
         }
-        [.., "guide"] => Some(page(package, "guide")),
+        ["crate", "guide"] | ["guide"] if package.ends_with("tokio") => {
+            Some(page(package, "guide"))
+        }
+        [.., "guide"] => Some(page(&root(), "introduction")),
         [.., "guide", name] => Some(page(package, name)),
         _ => None,
     }

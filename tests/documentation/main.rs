@@ -37,7 +37,7 @@ fn every_link_of_a_packed_page_resolves_in_its_package() {
 
 #[test]
 fn a_link_to_a_missing_file_or_heading_or_out_of_the_package_is_dead() {
-    let (page, packed) = (root().join("docs/versions.md"), [root().join("docs")]);
+    let (page, packed) = (root().join("docs/dialects.md"), [root().join("docs")]);
     let text = "[a](limits.md#a-peer-that-hangs) [b](no.md) [c](#no)\n[d]: ../README.md\n\
                 ```\nf[0](x)\n```\n[e](https://example.org) [f](crate::Client)";
     let dead: Vec<_> = links(text).filter(|link| !resolves(&page, link, &packed)).collect();
@@ -87,7 +87,8 @@ fn the_escape_table_matches_the_encoder() {
         });
         [name.to_owned(), v1_0, v1_1, v1_2]
     });
-    assert_eq!(rows(&read("docs/versions.md"), &["Character", "1.0", "1.1", "1.2"]), expected);
+    let page = read("src/guide/versions.md");
+    assert_eq!(rows(&page, &["Character", "1.0", "1.1", "1.2"]), expected);
 }
 
 #[test]

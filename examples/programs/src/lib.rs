@@ -21,7 +21,3 @@ mod dialects {}
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/limits.md")]
 mod limits {}
-
-#[cfg(doctest)]
-#[doc = include_str!("../../../docs/versions.md")]
-mod versions {}

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 
 /// The pages about the programs of this package: each with those that it prints, in order, and those
-/// that it links.
+/// that it links or quotes.
 const PAGES: [(&str, &[&str], &[&str]); 8] = [
     ("README.md", &["hello"], &[]),
-    ("src/guide/loops.md", &["client", "tls", "server", "smol", "by_hand", "codec"], &[]),
+    ("src/guide/loops.md", &["client", "server"], &["tls", "smol", "by_hand"]),
     ("src/guide/websocket.md", &["websocket"], &["chat"]),
     ("src/guide/threads.md", &["threads", "tasks"], &[]),
     ("src/guide/store.md", &[], &["store"]),
@@ -17,8 +17,14 @@ const PAGES: [(&str, &[&str], &[&str]); 8] = [
     ("src/guide/library.md", &[], &["library"]),
 ];
 
-/// The pages whose first block is a program of `src/guide`, followed by the `main` of a doc test.
-const DOC_TESTS: [(&str, &str); 3] = [
+/// The pages of doc tests whose first block is a program of this package.
+const FIRST_BLOCKS: [(&str, &str); 2] =
+    [("src/guide/client.md", "consumer"), ("src/guide/codec.md", "codec")];
+
+/// The pages with a doc test that starts with a program of `src/guide`.
+const DOC_TESTS: [(&str, &str); 5] = [
+    ("src/guide/client.md", "finish"),
+    ("src/guide/client.md", "transaction"),
     ("src/guide/client.md", "worker"),
     ("src/guide/broker.md", "queues"),
     ("src/guide/embedded.md", "sensor"),
@@ -37,39 +43,54 @@ fn printed_programs_are_the_binaries() {
             rust_blocks(&read(page)).filter(|block| !block.starts_with(EXCERPT)).collect();
         assert_eq!(printed.len(), programs.len(), "{page}");
         for (name, printed) in programs.iter().zip(printed) {
-            let file = read(&format!("examples/programs/src/bin/{name}.rs"));
-            let (title, program) = file.split_once("\n\n").unwrap();
-            assert!(title.starts_with("//! "), "{name}");
-            assert!(program == printed, "{name} differs from what {page} prints");
+            assert!(binary(name) == printed, "{name} differs from what {page} prints");
         }
+    }
+    for (page, name) in FIRST_BLOCKS {
+        let printed = rust_blocks(&read(page)).next().unwrap();
+        assert!(binary(name) == printed, "{name} differs from what {page} prints");
     }
 }
 
 #[test]
-fn long_programs_are_linked() {
+fn long_programs_are_linked_or_quoted() {
     for (page, _, linked) in PAGES {
+        let text = read(page);
         for name in linked {
             let link = format!("]: ../../examples/programs/src/bin/{name}.rs\n");
-            assert!(read(page).contains(&link), "{page} does not link {name}");
+            let excerpt = format!("{EXCERPT}src/bin/{name}.rs\n");
+            assert!(text.contains(&link) || text.contains(&excerpt), "{page} lacks {name}");
         }
+    }
+}
+
+/// The page prints `handle` only once, so that a reader can put each program together.
+#[test]
+fn quoted_clients_lack_only_the_first_clients_handler() {
+    let client = binary("client");
+    let (_, handle) = client.split_at(client.find("\nfn handle(").unwrap());
+    let blocks: Vec<_> = rust_blocks(&read("src/guide/loops.md")).collect();
+    for name in ["tls", "smol", "by_hand"] {
+        let program = binary(name).replace("&mut Client<Instant>, event", "&mut Client, event");
+        let rest = program.strip_suffix(handle).expect(name);
+        assert!(blocks.contains(&format!("{EXCERPT}src/bin/{name}.rs\n{rest}")), "{name}");
     }
 }
 
 #[test]
 fn every_binary_has_a_page_and_a_test() {
+    let on_pages = PAGES.iter().flat_map(|(_, printed, linked)| printed.iter().chain(*linked));
     let mut names = BTreeSet::new();
-    for (_, printed, linked) in PAGES {
-        for name in printed.iter().chain(linked) {
-            let suite = match *name {
-                "smol" | "by_hand" | "embassy" => "client",
-                "library" => "library/program",
-                "store" => "store/mod",
-                name => name,
-            };
-            let test = read(&format!("examples/programs/tests/programs/{suite}.rs"));
-            assert!(test.contains(&format!("CARGO_BIN_EXE_{name}")), "no test runs {name}");
-            names.insert(format!("{name}.rs"));
-        }
+    for name in on_pages.chain(FIRST_BLOCKS.iter().map(|(_, name)| name)) {
+        let suite = match *name {
+            "smol" | "by_hand" | "embassy" => "client",
+            "library" => "library/program",
+            "store" => "store/mod",
+            name => name,
+        };
+        let test = read(&format!("examples/programs/tests/programs/{suite}.rs"));
+        assert!(test.contains(&format!("CARGO_BIN_EXE_{name}")), "no test runs {name}");
+        names.insert(format!("{name}.rs"));
     }
     assert_eq!(names, files_in("src/bin"));
 }
@@ -97,9 +118,9 @@ fn excerpts_match_their_source() {
 fn doc_tests_start_with_the_tested_programs() {
     for (page, name) in DOC_TESTS {
         let path = format!("examples/programs/src/guide/{name}.rs");
-        let printed = rust_blocks(&read(page)).next().unwrap();
-        let rest = printed.strip_prefix(&read(&path));
-        assert!(rest.is_some_and(|rest| rest.contains("fn main()")), "{name} differs from {page}");
+        let program = read(&path);
+        let is_printed = rust_blocks(&read(page)).any(|block| block.starts_with(&program));
+        assert!(is_printed, "{name} differs from {page}");
         let test = read(&format!("{GUIDE_TESTS}/{name}.rs"));
         assert!(test.contains(&format!("/{path}\"")), "no test runs {name}");
     }
@@ -109,13 +130,22 @@ fn doc_tests_start_with_the_tested_programs() {
 
 #[test]
 fn no_block_of_the_guide_is_marked_as_untested() {
+    // This program needs a broker, so its own test runs it instead of rustdoc.
+    let consumer = format!("```rust,no_run\n{}```\n", binary("consumer"));
     for page in included(&read("src/guide/mod.rs")) {
-        for fence in
-            read(&format!("src/guide/{page}")).lines().filter(|line| line.starts_with("```"))
-        {
+        let text = read(&format!("src/guide/{page}")).replace(&consumer, "");
+        for fence in text.lines().filter(|line| line.starts_with("```")) {
             assert!(!fence.contains("ignore") && !fence.contains("no_run"), "{page}: {fence}");
         }
     }
+}
+
+/// Returns the source of a binary, without its title.
+fn binary(name: &str) -> String {
+    let file = read(&format!("examples/programs/src/bin/{name}.rs"));
+    let (title, program) = file.split_once("\n\n").unwrap();
+    assert!(title.starts_with("//! "), "{name}");
+    program.to_owned()
 }
 
 /// Returns the Rust code blocks of a page.

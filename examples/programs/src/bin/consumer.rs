@@ -1,0 +1,35 @@
+//! A client that prints and acknowledges the messages of a queue.
+
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use stomp_proto::blocking::Driver;
+use stomp_proto::client::{AckMode, Event, SubscribeRequest};
+use stomp_proto::{Client, ClientConfig, HeartBeat, RequestError};
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let socket = TcpStream::connect(std::env::args().nth(1).unwrap_or("localhost:61613".into()))?;
+    let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(5)));
+    let mut driver = Driver::new(Client::new(config, Instant::now())?, socket)?;
+    let queue = SubscribeRequest::new("/queue/a")
+        .ack_mode(AckMode::ClientIndividual)
+        .header("prefetch-count", "10")
+        .header("activemq.prefetchSize", "10");
+    while let Some(event) = driver.next_event() {
+        let mut result = Ok(());
+        match event {
+            Event::Connected(_) => result = driver.session().subscribe(&queue).map(drop),
+            Event::Message(message) => {
+                println!("{:?}", message.body());
+                result = message.token().map_or(Ok(()), |token| driver.session().ack(&token));
+            }
+            Event::Closed(reason) => eprintln!("{reason}"),
+            _ => {}
+        }
+        // After `Ended`, the `Closed` event follows with the cause.
+        if result != Err(RequestError::Ended) {
+            result?;
+        }
+    }
+    Err("the session has ended".into())
+}
