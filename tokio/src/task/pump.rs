@@ -25,9 +25,10 @@ const TURNS_PER_YIELD: u32 = 32;
 /// A reader that is woken for this many bytes runs before the task reads on. It can then drop its
 /// messages, so that the read reuses their buffer. Fresh memory would cost page faults.
 const LARGE_DELIVERY_LEN: u64 = 20 << 10;
-/// That applies only if a reader was also woken this recently. A slower one may block the thread, and
-/// RabbitMQ closes a connection that is read only at such a pace.
-const QUICK_READER_INTERVAL: Duration = Duration::from_millis(20);
+/// That applies only if each byte since the previous wake-up took less than this, which is 200 MB/s.
+/// Yielding allows one read for each round of the thread's tasks. If the reader or any other task is
+/// slow, that would leave the backlog with the broker, and RabbitMQ closes such a connection.
+const QUICK_NANOS_PER_BYTE: u64 = 5;
 /// The list of readers to wake keeps capacity for this many.
 const KEPT_READERS: usize = 64;
 
@@ -45,9 +46,9 @@ pub(super) struct Pump {
 struct Wire<'a> {
     engine: Arc<Mutex<Engine>>,
     link: Link<&'a mut Connection>,
-    /// Whether the runtime has several threads. Readers then run elsewhere, so yielding to them gains
-    /// nothing.
-    has_threads: bool,
+    /// Whether this is the multi-thread runtime, with any number of workers. A reader may then be on
+    /// another thread, such as that of `block_on`, so yielding does not make it run first.
+    is_multi_thread: bool,
     /// When a reader was last woken, and how many bytes the session had received by then.
     last_wake: Option<(Instant, u64)>,
 }
@@ -99,9 +100,10 @@ impl Pump {
         &mut self,
         connection: &mut Connection,
     ) -> (CloseReason, Option<io::Error>) {
-        let has_threads = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
+        let is_multi_thread = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
         let engine = Arc::clone(&self.engine);
-        let mut wire = Wire { engine, link: Link::new(connection), has_threads, last_wake: None };
+        let link = Link::new(connection);
+        let mut wire = Wire { engine, link, is_multi_thread, last_wake: None };
         loop {
             let next = poll_fn(|context| Poll::Ready(wire.turn(context, &mut self.readers))).await;
             self.wake_readers();
@@ -117,7 +119,7 @@ impl Pump {
             self.count_turn().await;
             // Writing holds the lock, which would interrupt a burst of calls on another thread. So
             // yield for as long as that burst keeps adding frames.
-            if has_threads {
+            if is_multi_thread {
                 let mut previous = 0;
                 loop {
                     let batch = self.open_batch();
@@ -221,11 +223,13 @@ impl Wire<'_> {
         let Some(protocol) = &mut state.protocol else {
             return AfterTurn::Close(CloseReason::Lost);
         };
-        if !readers.is_empty() && !self.has_threads {
+        if !readers.is_empty() && !self.is_multi_thread {
             let received = protocol.stats().bytes_received;
             if let Some((woken_at, received_then)) = self.last_wake.replace((now, received)) {
-                let is_large = received.wrapping_sub(received_then) >= LARGE_DELIVERY_LEN;
-                let is_quick = now - woken_at < QUICK_READER_INTERVAL;
+                let len = received.wrapping_sub(received_then);
+                let is_large = len >= LARGE_DELIVERY_LEN;
+                let allowed = Duration::from_nanos(len.saturating_mul(QUICK_NANOS_PER_BYTE));
+                let is_quick = now - woken_at < allowed;
                 // Output goes first, in case the reader keeps the thread for long.
                 if is_large && is_quick && self.link.flushed() == queued_len(protocol) {
                     return AfterTurn::Yield;

@@ -4,15 +4,17 @@ use core::future::{IntoFuture, ready};
 use core::pin::Pin;
 use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use core::task::{Context, Poll};
+use core::time::Duration;
 use std::io;
 use std::sync::{Arc, mpsc};
 
 use futures_util::FutureExt;
 use stomp_tokio::testing::Broker;
+use stomp_tokio::{Client, Overflow, Subscription};
 use tokio::io::{AsyncRead, DuplexStream, ReadBuf, ReadHalf};
 use tokio::runtime::Builder;
 
-use crate::peer::{config, run_until_idle, secs};
+use crate::peer::{Connection, Peer, config, run_until_idle, secs};
 
 /// Returns CONNECTED, and then heart-beats for [`Flood::READS`] reads. Unlike tokio's own streams,
 /// it never makes a task yield.
@@ -67,6 +69,60 @@ async fn reader_with_a_backlog_lets_other_tasks_run() {
             jobs.next().await.unwrap();
         }
         assert!(other_task.is_finished());
+    }
+}
+
+/// The number of messages that [`subscribe_to_backlog`] writes.
+const BACKLOG: usize = 200;
+
+/// Subscribes, and writes a backlog with bodies of `len` bytes that the client has yet to read.
+async fn subscribe_to_backlog(len: usize) -> (Client, Connection, Subscription) {
+    let (config, mut peer) = Peer::attach_with_buffer(config(), 64 << 20);
+    let (client, mut connection) = tokio::join!(config.connect(), peer.accept());
+    let client = client.unwrap();
+    let request = client.subscribe("/a").id("s").overflow(Overflow::Buffer);
+    let subscription = connection.confirm_subscribe(request).await;
+    let head = format!("subscription:s\nmessage-id:1\ndestination:/a\ncontent-length:{len}");
+    connection.write(&format!("MESSAGE\n{head}\n\n{}\0", "x".repeat(len)).repeat(BACKLOG)).await;
+    (client, connection, subscription)
+}
+
+/// Receives a backlog beside a task that computes for `time` in each of its turns, and returns how
+/// many turns that task took.
+async fn turns_of_a_neighbour(len: usize, time: Duration) -> usize {
+    let (_client, _connection, mut subscription) = subscribe_to_backlog(len).await;
+    let reader = tokio::spawn(async move {
+        for _ in 0..BACKLOG {
+            subscription.next().await.unwrap();
+        }
+    });
+    let neighbour = tokio::spawn(async move {
+        let mut turns = 0;
+        while !reader.is_finished() {
+            // This moves the paused clock, and then yields once.
+            tokio::time::advance(time).await;
+            turns += 1;
+        }
+        reader.await.unwrap();
+        turns
+    });
+    neighbour.await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_task_does_not_throttle_receiving() {
+    for (len, micros) in [(30_000, 500), (30_000, 5000), (30_000, 50_000), (100_000, 5000)] {
+        let turns = turns_of_a_neighbour(len, Duration::from_micros(micros)).await;
+        assert!(turns < BACKLOG / 2, "{turns} turns of {micros} µs with bodies of {len} bytes");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn task_yields_after_each_large_message_while_the_thread_keeps_up() {
+    // The allowed time grows with the bytes: 500 µs is too slow for 30 kB, but not for 200 kB.
+    for (len, micros) in [(30_000, 0), (30_000, 50), (200_000, 500)] {
+        let turns = turns_of_a_neighbour(len, Duration::from_micros(micros)).await;
+        assert!(turns > BACKLOG * 3 / 4, "{turns} turns of {micros} µs with bodies of {len} bytes");
     }
 }
 
