@@ -3,22 +3,30 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 #![expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
 
+use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use core::time::Duration;
+use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
+use std::{env, fs, io};
 
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol, Tls};
 use stomp_tokio::rustls::crypto::ring;
 use stomp_tokio::rustls::pki_types::CertificateDer;
 use stomp_tokio::rustls::{ClientConfig, RootCertStore};
-use stomp_tokio::{Config, ConnectError};
+use stomp_tokio::{Config, ConnectError, ConnectionEvent};
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
 
 /// A running stomp-broker with a self-signed certificate for `localhost`.
 struct Broker {
     plain_port: u16,
+    ws_port: u16,
     stomps_port: u16,
     wss_port: u16,
     certificate: CertificateDer<'static>,
+    certificate_pem: String,
 }
 
 impl Broker {
@@ -28,17 +36,26 @@ impl Broker {
         let tls = Tls::from_pem(identity.cert.pem().as_bytes(), key.as_bytes()).unwrap();
         let address = |protocol| Address { protocol, address: "127.0.0.1:0".into() };
         let backend = Memory::new(MemoryLimits::default());
-        let plain = [address(Protocol::Tcp)];
+        let plain = [address(Protocol::Tcp), address(Protocol::WebSocket)];
         let broker = stomp_broker::Broker::bind(stomp_broker::Config::default(), backend, &plain);
         let mut broker = broker.await.unwrap();
         for protocol in [Protocol::Tcp, Protocol::WebSocket] {
             broker = broker.listen_tls(&address(protocol), &tls).await.unwrap();
         }
-        let plain_port = broker.addresses().next().unwrap().1.port();
+        let ports: Vec<_> = broker.addresses().map(|(_, address)| address.port()).collect();
+        let [plain_port, ws_port] = ports.try_into().unwrap();
         let ports: Vec<_> = broker.tls_addresses().map(|(_, address)| address.port()).collect();
         let [stomps_port, wss_port] = ports.try_into().unwrap();
         tokio::spawn(broker.run(core::future::pending()));
-        Self { plain_port, stomps_port, wss_port, certificate: identity.cert.der().clone() }
+        let certificate = identity.cert.der().clone();
+        Self {
+            plain_port,
+            ws_port,
+            stomps_port,
+            wss_port,
+            certificate,
+            certificate_pem: identity.cert.pem(),
+        }
     }
 
     /// Returns a configuration for `url` that trusts the broker's certificate.
@@ -114,6 +131,120 @@ async fn untrusted_or_mismatched_certificates_are_refused() {
         let url = format!("stomps://127.0.0.1:{port}");
         let error = broker.config(&url).connect().await.unwrap_err();
         assert!(error.to_string().contains("certificate"), "{error}");
+    })
+    .await;
+}
+
+const NO_ROOTS: &str = "the system has no root certificates";
+
+/// Runs `test` in a new process, on a platform without root certificates. `name` is the calling
+/// test, and `test` gets the empty file from which the platform's certificates are read.
+///
+/// A process keeps the certificates once it has found some, and only `unsafe` code can change its
+/// own environment.
+async fn without_platform_roots(name: &str, test: impl AsyncFnOnce(&Path)) {
+    const IS_CHILD: &str = "STOMP_TEST_WITHOUT_ROOTS";
+    if env::var_os(IS_CHILD).is_some() {
+        ring::default_provider().install_default().unwrap();
+        let file = env::var_os("SSL_CERT_FILE").unwrap();
+        return with_timeout(test(Path::new(&file))).await;
+    }
+    let file = env::temp_dir().join(format!("stomp-roots-{}.pem", fastrand::u64(..)));
+    fs::write(&file, "").unwrap();
+    let mut command = Command::new(env::current_exe().unwrap());
+    command.args([name, "--exact"]).env(IS_CHILD, "1");
+    let output = command.env("SSL_CERT_FILE", &file).env_remove("SSL_CERT_DIR").output().unwrap();
+    fs::remove_file(file).unwrap();
+    let log = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && log.contains("1 passed"), "{log}");
+}
+
+#[tokio::test]
+async fn error_names_missing_root_certificates_only_if_there_are_none() {
+    let name = "error_names_missing_root_certificates_only_if_there_are_none";
+    without_platform_roots(name, async |roots| {
+        let broker = Broker::start().await;
+        let mut other = rcgen::CertificateParams::default();
+        other.distinguished_name.push(rcgen::DnType::CommonName, "another CA");
+        let other = other.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
+        let urls = [
+            format!("stomps://localhost:{}", broker.stomps_port),
+            format!("wss://localhost:{}", broker.wss_port),
+        ];
+        for (pem, has_roots) in [("", false), (&other, true)] {
+            fs::write(roots, pem).unwrap();
+            for url in &urls {
+                // Waiting does not help with a refused certificate, so this returns.
+                let config = Config::new(url.parse().unwrap()).wait_for_broker(true);
+                let error = config.connect().await.unwrap_err();
+                let ConnectError::Io(error) = error else { panic!("{error}") };
+                assert_eq!(error.kind(), io::ErrorKind::InvalidData, "{error}");
+                assert!(error.to_string().contains("UnknownIssuer"), "{error}");
+                assert_eq!(error.to_string().contains(NO_ROOTS), !has_roots, "{error}");
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn client_retries_until_root_certificates_are_installed() {
+    let name = "client_retries_until_root_certificates_are_installed";
+    without_platform_roots(name, async |roots| {
+        let broker = Broker::start().await;
+        let url = format!("stomps://localhost:{}", broker.stomps_port);
+        let client = Config::new(url.parse().unwrap()).connect_in_background();
+        let mut events = client.events();
+        for _ in 0..2 {
+            let event = events.recv().await.unwrap();
+            let ConnectionEvent::ConnectFailed { error, .. } = event else { panic!("{event:?}") };
+            assert!(error.to_string().contains(NO_ROOTS), "{error}");
+        }
+        fs::write(roots, &broker.certificate_pem).unwrap();
+        while !matches!(events.recv().await.unwrap(), ConnectionEvent::Connected { .. }) {}
+        client.send("/queue/a").await.unwrap();
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn outage_is_waited_for_although_root_certificates_are_missing() {
+    let name = "outage_is_waited_for_although_root_certificates_are_missing";
+    without_platform_roots(name, async |_| {
+        let port = Broker::start().await.stomps_port;
+        let attempts = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&attempts);
+        // Like a proxy whose broker is not up yet, this ends the first two connections at once.
+        let open = move |_| {
+            let is_up = counter.fetch_add(1, Relaxed) >= 2;
+            async move {
+                let (input, output) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
+                Ok(tokio::io::join(input.take(if is_up { u64::MAX } else { 0 }), output))
+            }
+        };
+        let config = Config::new("stomps://localhost".parse().unwrap()).wait_for_broker(true);
+        let error = config.connect_with(open).await.unwrap_err();
+        assert_eq!(attempts.load(Relaxed), 3, "{error}");
+        assert!(error.to_string().contains(NO_ROOTS), "{error}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn plain_connection_or_own_roots_need_no_platform_roots() {
+    let name = "plain_connection_or_own_roots_need_no_platform_roots";
+    without_platform_roots(name, async |_| {
+        let broker = Broker::start().await;
+        for (scheme, port) in [("stomp", broker.plain_port), ("ws", broker.ws_port)] {
+            let url = format!("{scheme}://localhost:{port}");
+            Config::new(url.parse().unwrap()).connect().await.unwrap();
+        }
+        let url = format!("stomps://localhost:{}", broker.stomps_port);
+        broker.config(&url).connect().await.unwrap();
+        let tls = ClientConfig::builder().with_root_certificates(RootCertStore::empty());
+        let config = Config::new(url.parse().unwrap()).tls(tls.with_no_client_auth().into());
+        let error = config.connect().await.unwrap_err().to_string();
+        assert!(error.contains("UnknownIssuer") && !error.contains(NO_ROOTS), "{error}");
     })
     .await;
 }

@@ -391,6 +391,9 @@ impl Config {
     /// `tls-no-provider`.
     ///
     /// Default: the platform's root certificates, loaded once per process, and no client certificate.
+    /// A slim container image may have none, so that each attempt fails with "the system has no root
+    /// certificates". Install them, on Debian and Alpine with the package `ca-certificates`. The next
+    /// attempt finds them.
     ///
     /// # Trusting a private CA
     ///
