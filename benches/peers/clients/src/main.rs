@@ -183,6 +183,6 @@ fn print_row(runtime: &str, name: &str, rates: [Option<f64>; 4]) {
     let [driver, async_stomp, client, iridium] = rates;
     let pairs = [driver.zip(async_stomp), client.zip(iridium), client.zip(async_stomp)];
     let ratios =
-        pairs.map(|pair| pair.map_or("—".into(), |(ours, other)| format!("{:.2}", ours / other)));
+        pairs.map(|pair| pair.map_or("—".into(), |(ours, other)| format!("{:.1}", ours / other)));
     println!("| {runtime} | `{name}` | {} | {} |", cells.join(" | "), ratios.join(" | "));
 }
