@@ -5,13 +5,14 @@ use std::error::Error;
 use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use stomp_proto::client::{self, AckRequest, AckToken, Message, SendRequest};
 use stomp_proto::client::{ReceiptId, SubscribeRequest, SubscriptionHandle, UnsubscribeRequest};
 use stomp_proto::server::{self, ConnectResponse, Delivery, ErrorResponse};
 use stomp_proto::server::{Responder, SubscriptionId, UnsubscribeFrame};
-use stomp_proto::{AckMode, ClientConfig, CloseReason, HeartBeat, Limits};
+use stomp_proto::{AckMode, ClientConfig, CloseReason, Frame, HeartBeat, Limits};
 use stomp_proto::{RequestError, ServerConfig, UsageError};
 use stomp_tokio::transport::{ByteStream, Transport, configure_tcp};
 use stomp_tokio::{Activity, Driver};
@@ -99,30 +100,76 @@ pub(crate) async fn serve(
         config = config.login(login).passcode(passcode);
     }
     let mut broker = Driver::with_transport(Client::new(config, Instant::now())?, broker);
-    let result = if let Some(client::Event::Connected(_)) = broker.next_event().await {
-        let response = ConnectResponse::new("gateway").heart_beat(HEART_BEAT);
-        client.session().accept(responder, &response)?;
-        relay(&mut client, &mut broker).await
-    } else {
-        Err("the broker did not accept the connection".into())
+    let result = match broker.next_event().await {
+        Some(client::Event::Connected(_)) => {
+            let response = ConnectResponse::new("gateway").heart_beat(HEART_BEAT);
+            client.session().accept(responder, &response)?;
+            relay(&mut client, &mut broker).await
+        }
+        Some(client::Event::Closed(CloseReason::Error { frame, .. })) => {
+            client.session().fail(None, &relayed_error(&frame));
+            Err("the broker did not accept the connection".into())
+        }
+        _ => Err("broker is unavailable".into()),
     };
 
-    // End whichever session is still open, and write what both have queued.
+    // End whichever session is still open, and write what both have queued. A refusal has ended the
+    // client's session already, so this ERROR must not look like one.
     if let Err(error) = &result {
-        client.session().fail(None, &ErrorResponse::new(error.to_string()));
+        let response = ErrorResponse::new(error.to_string()).header("outcome", "unknown");
+        client.session().fail(None, &response);
     }
     let _ = broker.session().disconnect(Instant::now());
-    let close_client = async { while client.next_event().await.is_some() {} };
     let close_broker = async { while broker.next_event().await.is_some() {} };
+    if let Ok(End::BrokerClosed) = result {
+        tokio::join!(close_without_error(&mut client), close_broker);
+        return Err("the broker closed the connection".into());
+    }
+    let close_client = async { while client.next_event().await.is_some() {} };
     tokio::join!(close_client, close_broker);
-    result
+    result.map(drop)
+}
+
+/// How a session ends if the client gets no ERROR.
+enum End {
+    /// The client has left, or its DISCONNECT is confirmed.
+    ClientLeft,
+    /// The broker's connection was closed or lost, without an ERROR.
+    BrokerClosed,
+}
+
+/// Copies the parts of a broker's ERROR by which a client tells an outage from a refusal.
+fn relayed_error(error: &Frame) -> ErrorResponse {
+    let response = ErrorResponse::new(error.header("message").unwrap_or_default())
+        .explanation(String::from_utf8_lossy(error.body()));
+    match error.header("outcome") {
+        Some(outcome) => response.header("outcome", outcome),
+        None => response,
+    }
+}
+
+/// Closes the client's connection as the broker closed ours. RabbitMQ answers some messages that
+/// way every time. A sender can only notice that if we do not add an ERROR that blames an outage.
+async fn close_without_error(client: &mut Driver<Server, impl Transport>) {
+    // Discard requests meanwhile, because the client may not read until it has written them.
+    let flush = poll_fn(|cx| {
+        while let Poll::Ready(Some(_)) = client.poll_event(cx) {}
+        client.poll_flush(cx)
+    });
+    let _ = flush.await;
+    // Dropping a socket with unread input resets it, and the client could lose its last receipts.
+    let close = async {
+        let _ = poll_fn(|cx| client.transport().poll_close(cx)).await;
+        while client.next_event().await.is_some() {}
+    };
+    let _ = timeout(SERVER_LIMITS.close_timeout, close).await;
 }
 
 /// Holds at most one event of each side, and pauses that side until the other has capacity.
 async fn relay(
     client: &mut Driver<Server, impl Transport>,
     broker: &mut Driver<Client, impl Transport>,
-) -> Result<()> {
+) -> Result<End> {
     let mut routes = Routes::default();
     let mut request = None;
     let mut message = None;
@@ -136,7 +183,7 @@ async fn relay(
         let client_activity = next_client_activity(client, has_request, &mut message, &routes);
         tokio::select! {
             Some(activity) = client_activity => match activity {
-                Activity::Event(Request::Closed { .. }) => return Ok(()),
+                Activity::Event(Request::Closed { .. }) => return Ok(End::ClientLeft),
                 Activity::Event(event) => request = Some(event),
                 Activity::Work(message) => routes.deliver(client.session(), &message)?,
                 // After an orderly close, the remaining requests are still relayed.
@@ -155,7 +202,12 @@ async fn relay(
                 Activity::Event(client::Event::Receipt(id)) => {
                     routes.confirm(client.session(), broker.session(), id)?;
                 }
-                Activity::Work(event) => routes.request(client.session(), broker.session(), event)?,
+                Activity::Work(event) => {
+                    if let Err(refusal) = routes.request(client.session(), broker.session(), event) {
+                        client.session().fail(None, &ErrorResponse::new(refusal.to_string()));
+                        return Err(refusal);
+                    }
+                }
                 Activity::Event(_) | Activity::Ending(CloseReason::Eof) => {}
                 // Skip the remaining messages, because receipts and an ERROR may follow them.
                 Activity::Ending(CloseReason::Lost) => {
@@ -358,10 +410,15 @@ impl Routes {
     }
 
     /// Confirms the client's DISCONNECT only if the broker has confirmed ours, and every request.
-    fn close(mut self, client: &mut Server, broker: &Client, reason: &CloseReason) -> Result<()> {
-        if let CloseReason::Error { receipt: Some(id), .. } = reason {
-            // Our ERROR names the refused request too, so that the client does not repeat it.
-            client.fail(self.receipts.remove(id), &ErrorResponse::new(format!("broker: {reason}")));
+    fn close(mut self, client: &mut Server, broker: &Client, reason: &CloseReason) -> Result<End> {
+        match reason {
+            CloseReason::Eof | CloseReason::Lost => return Ok(End::BrokerClosed),
+            CloseReason::Error { frame, receipt } => {
+                // Our ERROR names the refused request too, so that the client does not repeat it.
+                let responder = receipt.and_then(|id| self.receipts.remove(&id));
+                client.fail(responder, &relayed_error(frame));
+            }
+            _ => {}
         }
         if broker.is_disconnect_confirmed() && !self.receipts.is_empty() {
             return Err(format!("broker: {} receipts are missing", self.receipts.len()).into());
@@ -370,6 +427,6 @@ impl Routes {
             Some(responder) if broker.is_disconnect_confirmed() => client.confirm(responder),
             _ => return Err(format!("broker: {reason}").into()),
         }
-        Ok(())
+        Ok(End::ClientLeft)
     }
 }

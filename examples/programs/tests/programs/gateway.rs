@@ -1,5 +1,7 @@
 //! The gateway between a scripted client and a scripted broker, on pipes and a paused clock.
 
+mod outages;
+
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -219,7 +221,8 @@ async fn check(client_behaviour: Behaviour, broker_behaviour: Behaviour) {
         );
         assert_eq!((is_ok, counts), (true, [COUNT].into()), "{case}");
     } else if client_behaviour == Fast {
-        assert!(from_gateway.last().unwrap().starts_with("ERROR\nmessage:broker"), "{case}");
+        let has_error = from_gateway.last().unwrap().starts_with("ERROR\nmessage:broker");
+        assert_eq!((is_ok, has_error), (false, broker_behaviour != Closes), "{case}");
     }
 }
 

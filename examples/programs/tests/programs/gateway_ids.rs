@@ -31,7 +31,7 @@ async fn error_names_the_request_that_the_broker_named() {
 
             let error = expect(&mut client, "ERROR").await;
             assert_eq!(header(&error, "receipt-id"), is_named.then_some("mine"), "{command}");
-            assert!(error.contains(r#"broker reported "no""#), "{error}");
+            assert_eq!(header(&error, "message"), Some("no"));
             assert_eq!(client.frames.next().await, None);
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stomp_test::peer::LIMIT;
 use stomp_test::process::Program;
-use stomp_tokio::{Address, Client};
+use stomp_tokio::{Address, Backoff, Client, Config, Resend, SendError};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
@@ -67,6 +67,23 @@ async fn websocket_client_prints_news() {
         sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(line.await.unwrap(), r#"b"news""#);
+}
+
+/// RabbitMQ closes the connection at a frame above 4 MiB, without an ERROR.
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ"]
+async fn sender_behind_the_gateway_gives_up_only_on_the_message_that_is_too_large() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_gateway"));
+    let gateway =
+        Program::run(command.arg("127.0.0.1:0").arg(address("STOMP_RABBITMQ").to_string()));
+    let url = gateway.line().replace("listening on ", "stomp://guest:guest@");
+    let backoff = Backoff { longest: Duration::from_millis(100), ..Backoff::default() };
+    let config = Config::new(url.parse().unwrap()).resend(Resend::AtLeastOnce).backoff(backoff);
+    let client = config.connect().await.unwrap();
+    let large = client.send("/topic/sizes").body(vec![b'x'; 5 << 20]).start().await;
+    let smaller = client.send("/topic/sizes").body(vec![b'x'; 3 << 20]).start().await;
+    assert_eq!(timeout(LIMIT, large).await.unwrap(), Err(SendError::Unknown { received: false }));
+    assert_eq!(timeout(LIMIT, smaller).await.unwrap(), Ok(()));
 }
 
 fn assert_finishes(program: Program, last_line: &str, name: &str) {
