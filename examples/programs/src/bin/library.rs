@@ -33,8 +33,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let writer = tokio::spawn(async move {
         let queue = || "/queue/library".to_owned();
-        let subscribe =
-            Command::Subscribe { id: "inbox".into(), destination: queue(), ack: Ack::Individual };
+        // Take only the one message that we handle. Any others would go back to the queue when we
+        // leave, and a quorum queue deletes a message that comes back too often.
+        let prefetch = ["prefetch-count", "activemq.prefetchSize"];
+        let subscribe = Command::SubscribeWith {
+            id: "inbox".into(),
+            destination: queue(),
+            ack: Ack::Individual,
+            headers: prefetch.map(|name| (name.into(), "1".into())).into(),
+        };
         sink.send(subscribe.with_receipt("subscribed")).await?;
         sink.send(Command::Begin { transaction: "greeting".into() }.with_receipt("begun")).await?;
         let transaction = Some("greeting".into());

@@ -47,6 +47,11 @@ pub struct Options<'a> {
 ///    whose ACKs were confirmed.
 /// 4. Close the sink.
 ///
+/// The broker then requeues the messages that have no ACK, and a RabbitMQ quorum queue deletes those
+/// that come back too often. If you leave before the queue is empty, subscribe with
+/// [`SubscribeWith`](super::Command::SubscribeWith), and a `prefetch-count` no larger than the number
+/// of messages that you will acknowledge.
+///
 /// Closing succeeds if the broker confirms DISCONNECT and no receipt is missing, except for messages
 /// sent in an open or aborted transaction. A missing receipt also ends the stream with
 /// [`Error::Closed`]. The earlier replies stay in the stream, so after a failure, read it to its end

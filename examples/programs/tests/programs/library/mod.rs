@@ -1,5 +1,6 @@
 //! The example library, against a scripted broker on a virtual clock.
 
+mod backlog;
 mod closing;
 mod codec;
 mod halves;

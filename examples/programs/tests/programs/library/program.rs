@@ -37,6 +37,9 @@ fn serve(listener: &TcpListener, version: Version) {
                 server.accept(responder, &ConnectResponse::new("s")).unwrap();
             }
             Event::Subscribe { frame, responder } => {
+                for name in ["prefetch-count", "activemq.prefetchSize"] {
+                    assert_eq!(frame.as_frame().header(name).as_deref(), Some("1"), "{name}");
+                }
                 subscription = Some(frame.subscription());
                 server.confirm(responder);
             }
