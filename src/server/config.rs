@@ -94,6 +94,12 @@ impl ServerConfig {
     /// Give each session a prefix that is unique across restarts, has a fixed length and ends with
     /// a separator. Such a late ACK then falls under [`Dialect::ack_of_settled`].
     ///
+    /// **The prefix does not cover a [`message-id` that you choose](super::DeliveryBuilder::message_id).**
+    /// A STOMP 1.0 or 1.1 ACK names that id, and so do some 1.2 clients. If a redelivered message keeps
+    /// it, a late ACK looks like a new one. In `client` mode it then also settles the messages
+    /// delivered before that one, which the client may not have handled. To prevent that, let the session
+    /// generate the `message-id`, and put your own id in another header.
+    ///
     /// `:`, `\`, `%` and all bytes other than visible ASCII are percent-encoded, so that the id is
     /// the same in every STOMP version.
     ///

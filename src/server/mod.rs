@@ -7,8 +7,9 @@
 //! A delivery is *settled* once the session stops tracking it: after ACK, NACK or
 //! [`Server::release`], or immediately in `auto` mode.
 //!
-//! A server with queues must set [`ServerConfig::message_id_prefix`], or an ACK from an earlier
-//! connection can settle another message.
+//! By default, every session generates the same sequence of message ids. If a client reconnects and
+//! then acknowledges a message of its earlier connection, that ACK can settle another message. A
+//! server with queues must therefore give each session its own [`ServerConfig::message_id_prefix`].
 //!
 //! # States
 //!
@@ -64,8 +65,9 @@
 //!
 //! The timeouts are in [`Limits`](crate::Limits), except for
 //! [`write_timeout`](ServerConfig::write_timeout), which runs only while output is blocked.
-//! Heart-beats run if both ends agreed to them. `close_timeout` can start in any state, for example when
-//! one direction ends. It then limits your [late answers](Responder#late-answers).
+//! Heart-beats run if both ends agreed to them. `close_timeout` can start in any state. For example, a
+//! client may close its sending direction and still wait for its receipts. You then have that long to
+//! [confirm or fail its last requests](Responder#late-answers).
 
 mod config;
 mod deliveries;

@@ -1,5 +1,6 @@
 //! The `store` program, on pipes and a paused clock. Its count of messages must always add up.
 
+mod late_ack;
 mod leaving;
 
 use std::time::Duration;
