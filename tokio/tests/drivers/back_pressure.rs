@@ -1,6 +1,7 @@
 //! The rules for back-pressure that all drivers share, on pipes and a paused clock.
 
-use std::future::{pending, ready};
+use std::future::{pending, poll_fn, ready};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Buf;
@@ -21,8 +22,11 @@ const MESSAGE: &[u8] = b"MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/q\n
 const HOUR: Duration = Duration::from_secs(3600);
 
 async fn client(max_outbox_len: usize) -> (ClientDriver, DuplexStream) {
+    client_with(ClientConfig::new("/").limits(Limits { max_outbox_len, ..Limits::CLIENT })).await
+}
+
+async fn client_with(config: ClientConfig) -> (ClientDriver, DuplexStream) {
     let (near, mut broker) = duplex(PIPE_LEN);
-    let config = ClientConfig::new("/").limits(Limits { max_outbox_len, ..Limits::CLIENT });
     let mut driver = Driver::new(Client::new(config, Instant::now()).unwrap(), near);
     broker.write_all(b"CONNECTED\nversion:1.2\n\n\0").await.unwrap();
     assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
@@ -30,8 +34,15 @@ async fn client(max_outbox_len: usize) -> (ClientDriver, DuplexStream) {
 }
 
 async fn server(client_heart_beat: &str) -> (ServerDriver, DuplexStream) {
+    server_with(ServerConfig::new(), client_heart_beat).await
+}
+
+async fn server_with(
+    config: ServerConfig,
+    client_heart_beat: &str,
+) -> (ServerDriver, DuplexStream) {
     let (near, mut client) = duplex(PIPE_LEN);
-    let mut driver = Driver::new(Server::new(ServerConfig::new(), Instant::now()), near);
+    let mut driver = Driver::new(Server::new(config, Instant::now()), near);
     let connect =
         format!("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:{client_heart_beat}\n\n\0");
     client.write_all(connect.as_bytes()).await.unwrap();
@@ -235,4 +246,105 @@ async fn driver_rebuilt_from_its_parts_continues_the_session() {
     drop(client);
     let mut driver = Driver::with_transport(session, transport);
     assert_eq!(resume_and_count_sends(&mut driver).await, (2, CloseReason::Eof));
+}
+
+/// RabbitMQ closes a connection whose socket has been blocked for 30 s.
+#[tokio::test(start_paused = true)]
+async fn pause_blocks_the_broker_unless_the_inbox_holds_the_prefetched_messages() {
+    const PREFETCH: usize = 32;
+    let head = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/q\n\n";
+    let prefetched = format!("{head}{}\0", "x".repeat(500_000)).repeat(PREFETCH);
+    for (max_inbox_len, is_blocked) in [(Limits::CLIENT.max_inbox_len, true), (20_000_000, false)] {
+        let limits = Limits { max_inbox_len, ..Limits::CLIENT };
+        let (mut driver, mut broker) = client_with(ClientConfig::new("/").limits(limits)).await;
+        let write = timeout(Duration::from_secs(30), broker.write_all(prefetched.as_bytes()));
+        tokio::select! {
+            result = write => assert_eq!(result.is_err(), is_blocked, "{max_inbox_len}"),
+            activity = driver.next_activity(true, pending::<()>()) => panic!("{activity:?}"),
+        }
+    }
+}
+
+/// Pauses events until each request has a reply of 1 MiB, and restarts the heart-beat timeout
+/// meanwhile. Returns the number of replies and the close reason, unless that takes over an hour.
+async fn reply_while_paused(driver: &mut ServerDriver) -> Option<(usize, CloseReason)> {
+    let subscription = driver.session().open_subscription("a").unwrap();
+    let reply = server::Delivery::builder("/replies").body(vec![b'x'; 1 << 20]).build();
+    let (mut replies, mut is_paused) = (0, false);
+    let serve = async {
+        loop {
+            let capacity = poll_fn(|_| if is_paused { Poll::Ready(()) } else { Poll::Pending });
+            match driver.next_activity(is_paused, capacity).await.unwrap() {
+                Activity::Event(server::Event::Send { .. }) => is_paused = true,
+                Activity::Event(server::Event::Disconnect { responder, .. }) => {
+                    driver.session().confirm(responder);
+                }
+                Activity::Work(()) => {
+                    drop(driver.session().deliver(subscription, &reply, ()).unwrap());
+                    replies += 1;
+                    is_paused = false;
+                }
+                Activity::Ending(CloseReason::PeerSilent) => {
+                    driver.session().handle_partial_input()
+                }
+                Activity::Ending(reason)
+                | Activity::Event(server::Event::Closed { reason, .. }) => {
+                    return (replies, reason);
+                }
+                Activity::Event(event) => panic!("{event:?}"),
+            }
+        }
+    };
+    timeout(HOUR, serve).await.ok()
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_strict_write_timeout_ends_a_frozen_client_whose_timeout_is_restarted() {
+    let strict = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
+    for (config, expected) in [(ServerConfig::new(), None), (strict, Some(CloseReason::TimedOut))] {
+        let (mut driver, mut client) = server_with(config, "1000,0").await;
+        client.write_all(&SEND.repeat(20)).await.unwrap();
+        let end = reply_while_paused(&mut driver).await;
+        assert_eq!(end.map(|(_, reason)| reason), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restarted_timeout_keeps_the_last_requests_of_a_client_that_reads_slowly() {
+    let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
+    let (mut driver, mut client) = server_with(config, "1000,0").await;
+    client.write_all(&SEND.repeat(20)).await.unwrap();
+    client.write_all(b"DISCONNECT\n\n\0").await.unwrap();
+    tokio::spawn(read_steadily(client, Duration::ZERO, 20));
+    assert_eq!(reply_while_paused(&mut driver).await, Some((20, CloseReason::Disconnected)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_receipt_timeout_reveals_a_broker_that_sends_but_does_not_read() {
+    const TIMEOUT: Duration = Duration::from_secs(60);
+    let plain = ClientConfig::new("/").limits(Limits { max_outbox_len: 500_000, ..Limits::CLIENT });
+    for (config, expected) in [(plain.clone(), None), (plain.receipt_timeout(TIMEOUT), Some(60))] {
+        let (mut driver, mut broker) = client_with(config).await;
+        tokio::spawn(async move {
+            while broker.write_all(MESSAGE).await.is_ok() {
+                sleep(Duration::from_secs(1)).await;
+            }
+        });
+        let start = Instant::now();
+        let mut overdue_after = None;
+        while overdue_after.is_none() && start.elapsed() < HOUR {
+            // Each message completes the call, so this timeout never expires.
+            match timeout(TIMEOUT, driver.next_event_or(ready(()))).await.unwrap().unwrap() {
+                Next::Work(()) => {
+                    let receipt = driver.session().next_receipt();
+                    driver.session().send(&request().receipt(receipt)).unwrap();
+                }
+                Next::Event(Event::Message(_)) => {}
+                Next::Event(Event::ReceiptOverdue(_)) => overdue_after = Some(start.elapsed()),
+                Next::Event(event) => panic!("{event:?}"),
+            }
+        }
+        assert!(!driver.session().has_room());
+        assert_eq!(overdue_after.map(|elapsed| elapsed.as_secs()), expected);
+    }
 }
