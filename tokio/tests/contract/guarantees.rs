@@ -53,12 +53,8 @@ const CLOSES_SILENTLY: &str = "Over WebSocket, RabbitMQ closes the connection wi
     the result is `Unknown`.";
 const NOT_RELAYED: &str = "This is not checked through the relay.";
 const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection without the \
-    ERROR. A resubscription counts as refused if two connections close before it is confirmed, so \
-    its retries are still limited, but `status` may not show the refusal. A new `subscribe` fails \
-    with `ConnectionLost` once three sessions have closed with the reason `STOMP died` within 10 s \
-    after it became the oldest pending request. After any other ending, or if it is for \
-    `/amq/queue/…` or declares a durable quorum queue, it is retried until `receipt_timeout` passes \
-    or the back-off gives up, even at the consumer limit.";
+    ERROR. The client then [infers the refusal](#a-refused-subscription-over-websocket), and \
+    `status` may not show it.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
 const DELIVERY_COUNT: &str = "A quorum queue's redelivered message is not always returned. That \
     [depends on RabbitMQ's version](#rabbitmq-43).";
