@@ -184,8 +184,8 @@ impl Default for HeartBeatTiming {
     /// Sends a quarter of an interval early, by at most 5 s, and times out after two intervals plus
     /// 500 ms.
     ///
-    /// Two intervals alone are too little: ActiveMQ was measured 1,994 ms late on an agreed 1,000.
-    /// On a network with delays it [needs three](crate::Client::set_heart_beat_timing).
+    /// Two intervals alone are too little, because ActiveMQ can be silent for that long after a
+    /// frame. On a network with delays it [needs three](crate::Client::set_heart_beat_timing).
     fn default() -> Self {
         Self {
             send_margin_divisor: 4,
