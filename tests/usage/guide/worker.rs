@@ -28,6 +28,15 @@ const SENT: [&[&str]; 7] = [
 ];
 
 #[test]
+fn worker_subscribes_with_a_prefetch() {
+    let (mut client, mut worker) = new();
+    let written = turn(&mut client, &mut worker, Duration::ZERO, CONNECTED).unwrap();
+    let subscribe = "SUBSCRIBE\nid:1\ndestination:/queue/orders\nack:client-individual\n\
+                     prefetch-count:10\nactivemq.prefetchSize:10\n\n\0";
+    assert!(written.ends_with(subscribe), "{written}");
+}
+
+#[test]
 fn worker_acknowledges_and_disconnects_only_after_the_receipts() {
     let (mut client, mut worker) = after_receiving(&[CONNECTED, ORDER, &ORDER.replace('7', "8")]);
     let mut reply = |bytes: &str| turn(&mut client, &mut worker, Duration::ZERO, bytes).unwrap();

@@ -27,7 +27,10 @@ impl Worker {
         match event {
             // After `reconnect`, the client resubscribes by itself. A new client needs a new worker.
             Event::Connected(_) if self.subscription.is_none() => {
-                let orders = SubscribeRequest::new("/queue/orders").ack_mode(AckMode::ClientIndividual);
+                let orders = SubscribeRequest::new("/queue/orders")
+                    .ack_mode(AckMode::ClientIndividual)
+                    .header("prefetch-count", "10") // RabbitMQ
+                    .header("activemq.prefetchSize", "10");
                 self.subscription = Some(client.subscribe(&orders)?);
             }
             Event::Message(order) => {
