@@ -1,5 +1,7 @@
 //! Runs the programs of the guide through every way that a connection ends.
 
+mod endings;
+mod finish;
 #[expect(
     clippy::std_instead_of_alloc,
     clippy::match_same_arms,
@@ -7,4 +9,5 @@
 )]
 mod queues;
 mod sensor;
+mod transaction;
 mod worker;

@@ -10,6 +10,7 @@ mod gateway;
 mod gateway_ids;
 mod gateway_limits;
 mod gateway_unsubscribe;
+mod guide;
 mod hello;
 mod library;
 mod listed;

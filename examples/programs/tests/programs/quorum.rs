@@ -28,19 +28,22 @@ pub(crate) mod worker {
     include!("../../src/guide/worker.rs");
 
     /// Runs the worker until it has disconnected. Only the names of its queues are replaced.
-    pub(crate) fn run(mut socket: TcpStream, orders: &str, answers: &str) {
+    /// Returns the most orders that it held at one time.
+    pub(crate) fn run(mut socket: TcpStream, orders: &str, answers: &str) -> usize {
         let config = ClientConfig::new("/").login("guest").passcode("guest");
         let mut client = Client::new(config, Duration::ZERO).unwrap();
         let mut worker = Worker::default();
         let mut buffer = vec![0; 64 << 10];
         let mut len = 0;
+        let mut most_held = 0;
         loop {
             let input = std::str::from_utf8(&buffer[..len]).unwrap();
             let output = turn(&mut client, &mut worker, Duration::ZERO, input).unwrap();
             if let Some(reason) = worker.end {
                 assert_eq!(reason, CloseReason::Disconnected);
-                return;
+                return most_held;
             }
+            most_held = most_held.max(worker.answered.len());
             let output = output.replace("/queue/orders", orders).replace("/queue/answers", answers);
             socket.write_all(output.as_bytes()).unwrap();
             len = socket.read(&mut buffer).expect("the worker waits for ever");
