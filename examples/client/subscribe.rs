@@ -11,6 +11,21 @@ use super::failure::{Failure, unless_closed};
 use super::options::Subscribe;
 use super::print;
 
+/// The largest prefetch that `--count` requests. It is enough to hide the round trip of an ACK.
+const MAX_PREFETCH: u64 = 1000;
+
+/// The headers that limit the unacknowledged messages: on RabbitMQ and stomp-broker, on ActiveMQ,
+/// and on Artemis, which counts bytes.
+const PREFETCH_HEADERS: [&str; 3] =
+    ["prefetch-count", "activemq.prefetchSize", "consumer-window-size"];
+
+/// About the size of a MESSAGE frame with a short body, in bytes.
+const SMALL_MESSAGE_LEN: u64 = 256;
+
+/// The number of ACKs that a quorum queue accepts in one burst. If the connection ends without an
+/// UNSUBSCRIBE, it can discard any further ones.
+const MAX_ACK_BURST: u64 = 32;
+
 pub(crate) fn subscribe(
     mut driver: Driver<Client<Instant>>,
     destination: &str,
@@ -25,9 +40,16 @@ pub(crate) fn subscribe(
     if mode == AckMode::Auto && options.count.is_some() {
         warn("with --ack auto, messages that the broker sends beyond --count are lost");
     }
-    let request = SubscribeRequest::new(destination).ack_mode(mode);
-    let request =
-        headers.iter().fold(request, |request, (name, value)| request.header(name, value));
+    let has_prefetch = headers.iter().any(|(name, _)| PREFETCH_HEADERS.contains(&name.as_str()));
+    let prefetch = match options.count {
+        Some(count) if mode != AckMode::Auto && !has_prefetch => prefetch_headers(count.get()),
+        _ => Vec::new(),
+    };
+    let mut request = SubscribeRequest::new(destination).ack_mode(mode);
+    for (name, value) in headers.iter().chain(&prefetch) {
+        request = request.header(name, value);
+    }
+    let mut acks = 0;
     let mut wanted = options.count.map_or(u64::MAX, Into::into);
     let mut is_connected = false;
     while let Some(event) = driver.next_event() {
@@ -45,12 +67,16 @@ pub(crate) fn subscribe(
                     );
                 }
                 if print(&message, options.json, out)? {
-                    acknowledge(&message, driver.session())?;
+                    // There is no token in `auto` mode.
+                    if let Some(token) = message.token() {
+                        unless_closed(driver.session().ack(&token))?;
+                        acks += 1;
+                    }
                 } else {
                     wanted = 0;
                 }
                 if wanted == 0 {
-                    unless_closed(driver.session().disconnect(Instant::now()))?;
+                    leave(driver.session(), &message, acks)?;
                 }
             }
             // After DISCONNECT, keep driving until the broker closes its side.
@@ -78,6 +104,36 @@ pub(crate) fn subscribe(
     Ok(())
 }
 
+/// Returns the headers that keep the broker from sending far more than `count` messages.
+///
+/// Each unprinted message goes back to its queue, and a quorum queue deletes a message that has
+/// come back 20 times. The ACKs still let up to `count` more messages in, but those are the ones
+/// that the next run prints.
+fn prefetch_headers(count: u64) -> Vec<(String, String)> {
+    let [rabbitmq, activemq, artemis] = PREFETCH_HEADERS.map(String::from);
+    let mut headers = vec![(rabbitmq, count.min(MAX_PREFETCH).to_string())];
+    // These two brokers have a default limit. One below the count could lose wanted messages,
+    // because ActiveMQ can discard what a topic's subscriber has not prefetched.
+    if count <= MAX_PREFETCH {
+        // Artemis delivers another message while any byte of the window is left.
+        let window = (count - 1) * SMALL_MESSAGE_LEN + 1;
+        headers.extend([(activemq, count.to_string()), (artemis, window.to_string())]);
+    }
+    headers
+}
+
+/// Ends the session after the message `last`. `acks` is the number of ACKs that it has sent.
+fn leave(client: &mut Client<Instant>, last: &Message, acks: u64) -> Result<(), Failure> {
+    // UNSUBSCRIBE can change the order of the remaining messages, so send it only to save ACKs.
+    match last.subscription() {
+        Some(subscription) if acks > MAX_ACK_BURST => {
+            unless_closed(client.unsubscribe(subscription))?;
+        }
+        _ => {}
+    }
+    unless_closed(client.disconnect(Instant::now()))
+}
+
 /// Returns `false` if standard output was closed.
 fn print(message: &Message, json: bool, out: &mut dyn Write) -> Result<bool, Failure> {
     let printed = if json { print::json(message, out) } else { print::plain(message, out) };
@@ -86,12 +142,4 @@ fn print(message: &Message, json: bool, out: &mut dyn Write) -> Result<bool, Fai
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
         Err(error) => Err(Failure::session(format_args!("standard output: {error}"))),
     }
-}
-
-fn acknowledge(message: &Message, client: &mut Client<Instant>) -> Result<(), Failure> {
-    // There is no token in `auto` mode.
-    if let Some(token) = message.token() {
-        unless_closed(client.ack(&token))?;
-    }
-    Ok(())
 }

@@ -14,9 +14,9 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc;
 use std::thread;
 
-use stomp_proto::CloseReason;
 use stomp_proto::frame::Header;
 use stomp_proto::server::Delivery;
+use stomp_proto::{CloseReason, Command, Frame};
 use stomp_test::broker_app::BrokerApp;
 use stomp_test::peer::{self, CloseKind, Failing, SessionStage};
 use stomp_test::quick_or_full;
@@ -410,6 +410,47 @@ fn count_leaves_the_other_messages_or_warns() {
                 });
             assert_eq!((server.log.returned.len(), &*warnings), (left, expected), "{args}");
         }
+    }
+}
+
+#[test]
+fn count_limits_the_prefetch_unless_a_header_does() {
+    let names = ["prefetch-count", "activemq.prefetchSize", "consumer-window-size"];
+    for (options, expected) in [
+        ("--count 1", ["1", "1", "1"]),
+        ("--count 2 --ack client-individual", ["2", "2", "257"]),
+        ("--count 1000 --ack client", ["1000", "1000", "255745"]),
+        ("--count 1001", ["1000", "", ""]),
+        ("--count 18446744073709551615", ["1000", "", ""]),
+        ("--count 1 --header selector:a", ["1", "1", "1"]),
+        ("--count 1 --header prefetch-count:7", ["7", "", ""]),
+        ("--count 1 --header activemq.prefetchSize:7", ["", "7", ""]),
+        ("--count 1 --header consumer-window-size:7", ["", "", "7"]),
+        // Artemis would stall, because it returns no credit in `auto` mode.
+        ("--count 1 --ack auto", ["", "", ""]),
+        ("--ack client", ["", "", ""]),
+    ] {
+        // The closed output ends the run at the first message.
+        let run = |args: &str| run(args, None, &mut Failing(ErrorKind::BrokenPipe));
+        let (_, server) =
+            run_with_broker(broker_with(&plain(), 1), &format!("{SUBSCRIBE} {options}"), run);
+        let values = names.map(|name| server.log.frames[1].header(name).unwrap_or_default());
+        assert_eq!(values, expected, "{options}");
+    }
+}
+
+#[test]
+fn only_a_long_burst_of_acks_is_followed_by_unsubscribe() {
+    for (options, expected) in [
+        ("--count 32", [Command::Ack, Command::Disconnect]),
+        ("--count 33", [Command::Unsubscribe, Command::Disconnect]),
+        ("--count 33 --ack client-individual", [Command::Unsubscribe, Command::Disconnect]),
+        ("--count 33 --ack auto", [Command::Subscribe, Command::Disconnect]),
+    ] {
+        let args = format!("{SUBSCRIBE} {options}");
+        let ((status, ..), server) = run_with_broker(broker_with(&plain(), 40), &args, client);
+        let commands: Vec<_> = server.log.frames.iter().map(Frame::command).collect();
+        assert!(status == 0 && commands.ends_with(&expected), "{options}: {commands:?}");
     }
 }
 
