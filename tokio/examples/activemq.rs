@@ -10,7 +10,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let client = Config::recommended(address).header("client-id", "reader").connect().await?;
     let key = "activemq.subscriptionName";
     let name = "news";
-    client.subscribe("/topic/news").header(key, name).await?.unsubscribe().await?;
+    // If the subscription exists already, `auto` mode would consume its backlog here.
+    client.subscribe("/topic/news").header(key, name).ack_on_take().await?.unsubscribe().await?;
 
     // The broker keeps this for the inactive subscription, as a JMS `TextMessage`.
     let send = client.send("/topic/news").header("persistent", "true");
@@ -18,7 +19,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let mut news = client.subscribe("/topic/news").header(key, name).ack_on_take().await?;
     println!("{:?}", news.next().await.ok_or("subscription ended")?.body());
-    news.unsubscribe_with(&[(key, name)]).await?; // Deletes the subscription.
+    news.unsubscribe_with(&[(key, name)]).await?; // Deletes the subscription and its backlog.
     client.disconnect().await;
     Ok(())
 }

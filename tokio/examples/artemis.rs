@@ -12,7 +12,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     send.header("persistent", "true").body("order 1").await?;
 
     let subscribe = client.subscribe("orders").header("subscription-type", "ANYCAST");
-    let mut orders = subscribe.ack_mode(AckMode::ClientIndividual).prefetch(32).await?;
+    let mut orders = subscribe.ack_mode(AckMode::ClientIndividual).prefetch(1).await?;
     let order = orders.next().await.ok_or("subscription ended")?;
     println!("{:?}", order.body());
     order.ack().await?;

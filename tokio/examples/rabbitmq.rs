@@ -11,7 +11,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     client.send("/queue/orders").header("persistent", "true").body("order 1").await?;
 
     let mut orders =
-        client.subscribe("/queue/orders").ack_mode(AckMode::ClientIndividual).prefetch(32).await?;
+        client.subscribe("/queue/orders").ack_mode(AckMode::ClientIndividual).prefetch(1).await?;
     let order = orders.next().await.ok_or("subscription ended")?;
     println!("{:?}", order.body());
     order.ack().await?;

@@ -26,11 +26,12 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 pub(crate) fn login_is_refused(state: &State) -> bool {
     let Some(Failure::Connect { error, .. }) = &state.last_error else { return false };
     match &**error {
-        // A broker that is down can also send an ERROR, so look for the text of yours. These are
-        // those of RabbitMQ and stomp-broker, and of ActiveMQ and Artemis.
+        // A broker that is down or has too many connections also sends an ERROR, so check the text.
         ConnectError::Refused(CloseReason::Error { frame, .. }) => {
-            let text = frame.header("message").unwrap_or_default();
-            text.starts_with("Bad CONNECT") || text.contains("password is invalid")
+            let message = frame.header("message").unwrap_or_default();
+            let body = frame.body().to_ascii_lowercase();
+            body.starts_with(b"access refused") // RabbitMQ and stomp-broker
+                || message.contains("password is invalid") // ActiveMQ and Artemis
         }
         // The WebSocket handshake got HTTP 401 or 403.
         ConnectError::Io(error) => error.kind() == ErrorKind::PermissionDenied,

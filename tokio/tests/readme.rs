@@ -1,10 +1,12 @@
 //! Runs the programs of the README and of the guide's recipes.
 //!
 //! The ignored tests need the servers that `tests/interop/run` starts. Cargo builds the examples for a plain
-//! `cargo test`; with `--test readme`, run `cargo build --examples` first.
+//! `cargo test`; with `--test readme`, run `cargo build --workspace --examples` first.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 
+#[path = "readme/backlog.rs"]
+mod backlog;
 #[path = "readme/connecting.rs"]
 mod connecting;
 #[expect(dead_code, reason = "`main` runs as a process")]
@@ -148,15 +150,19 @@ async fn the_first_program_connects_with_errors_that_anyhow_accepts() {
 
 #[tokio::test]
 async fn the_recipe_stops_at_a_refused_login_but_not_at_an_outage() {
-    // The texts of RabbitMQ, ActiveMQ and Artemis.
+    // The texts of RabbitMQ, stomp-broker, ActiveMQ and Artemis.
     tokio::join!(
-        assert_recipe_stops_at("Bad CONNECT"),
-        assert_recipe_stops_at("User name [guest] or password is invalid."),
-        assert_recipe_stops_at("Security Error occurred: User name [guest] or password is invalid"),
+        assert_recipe_stops_at("Bad CONNECT", "Access refused for user 'guest'"),
+        assert_recipe_stops_at("Bad CONNECT", "access refused\n"),
+        assert_recipe_stops_at("User name [guest] or password is invalid.", ""),
+        assert_recipe_stops_at(
+            "Security Error occurred: User name [guest] or password is invalid",
+            ""
+        ),
     );
 }
 
-async fn assert_recipe_stops_at(refusal: &str) {
+async fn assert_recipe_stops_at(refusal: &str, explanation: &str) {
     with_timeout(async {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("stomp://{}/v", listener.local_addr().unwrap());
@@ -166,9 +172,16 @@ async fn assert_recipe_stops_at(refusal: &str) {
             answer(&mut socket, "CONNECT", "CONNECTED\nversion:1.2\n\n\0").await;
             answer(&mut socket, "SUBSCRIBE", "RECEIPT\nreceipt-id:1\n\n\0").await;
             drop(socket);
-            for text in ["Processing error", "broker is unavailable", refusal] {
+            for (text, body) in [
+                ("Processing error", ""),
+                ("broker is unavailable", ""),
+                // RabbitMQ and stomp-broker at a connection limit.
+                ("Bad CONNECT", "Virtual host 'v' access denied"),
+                ("Bad CONNECT", "connection limit of RabbitMQ is reached\n"),
+                (refusal, explanation),
+            ] {
                 let (mut socket, _) = listener.accept().await.unwrap();
-                answer(&mut socket, "CONNECT", &format!("ERROR\nmessage:{text}\n\n\0")).await;
+                answer(&mut socket, "CONNECT", &format!("ERROR\nmessage:{text}\n\n{body}\0")).await;
             }
         });
         let output = output.unwrap();
@@ -179,9 +192,10 @@ async fn assert_recipe_stops_at(refusal: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs STOMP_RABBITMQ"]
+#[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY"]
 async fn rabbitmq_refusal_of_a_login_is_recognized() {
     assert_refused_login_is_recognized("RABBITMQ").await;
+    assert_refused_login_is_recognized("GATEWAY").await;
 }
 
 #[tokio::test]
@@ -285,6 +299,7 @@ async fn spring_recipe() {
 #[ignore = "needs STOMP_ARTEMIS"]
 async fn artemis_recipe() {
     assert_prints("artemis", &url("ARTEMIS"), &["order 1"]).await;
+    backlog::assert_keeps_a_backlog("artemis", &url("ARTEMIS"), "orders", "order 1").await;
 }
 
 #[tokio::test]
@@ -296,6 +311,7 @@ async fn activemq_recipe() {
         // The second run would print this if the subscription still existed.
         client.send("/topic/news").header("persistent", "true").body("late").await.unwrap();
     }
+    backlog::assert_durable_recipe_resumes(&url("ACTIVEMQ")).await;
 }
 
 #[tokio::test]

@@ -27,6 +27,8 @@ ESCAPED_LOGIN = ("es:caped", r"pa:ss\c")
 DELIVERY_LIMITS = (1, 2, 5, 20)
 # For the recipes: in this virtual host, the worker's output queues refuse a second message.
 FULL_HOST = "full-queues"
+# For the recipes: in this virtual host, a queue is a quorum queue by default.
+QUORUM_HOST = "quorum-queues"
 
 # On a busy machine, schedulers that spin make every start many times slower.
 NO_SPINNING = "+sbwt none +sbwtdcpu none +sbwtdio none"
@@ -141,7 +143,7 @@ def _definitions():
     """The users, virtual hosts, queues and policies that a node starts with."""
     users = ("guest", "guest"), ESCAPED_LOGIN, ("asker", "asker")
     permissions = [
-        *(("guest", host, ".*") for host in ("/", *OPEN_HOSTS, FULL_HOST)),
+        *(("guest", host, ".*") for host in ("/", *OPEN_HOSTS, FULL_HOST, QUORUM_HOST)),
         (ESCAPED_LOGIN[0], "/", ".*"),
         ("asker", "/", r"^amq\.gen-"),
     ]
@@ -154,7 +156,10 @@ def _definitions():
         "definition": {"max-length": 1, "overflow": "reject-publish"},
     }
     return {
-        "vhosts": [{"name": host} for host in ("/", *OPEN_HOSTS, FULL_HOST, CLOSED_HOST)],
+        "vhosts": [
+            *({"name": host} for host in ("/", *OPEN_HOSTS, FULL_HOST, CLOSED_HOST)),
+            {"name": QUORUM_HOST, "metadata": {"default_queue_type": "quorum"}},
+        ],
         "users": [{"name": name, "password": password, "tags": []} for name, password in users],
         "permissions": [
             {"user": user, "vhost": host, "configure": names, "read": names, "write": ".*"}

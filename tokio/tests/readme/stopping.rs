@@ -75,18 +75,20 @@ async fn the_worker_fails_if_its_subscription_ends() {
 /// Runs the program as a process, and sends it the signal of Ctrl-C.
 #[cfg(unix)]
 mod on_a_signal {
-    use core::time::Duration;
     use std::process::Stdio;
 
+    use futures_util::future::join_all;
     use stomp_tokio::Client;
     use tokio::io::{AsyncBufReadExt, BufReader};
     use tokio::process::Command;
-    use tokio::time::timeout;
 
+    use crate::backlog::{RUNS, consume};
     use crate::{example, local_url, start_broker, url, with_timeout};
 
     /// The program would need longer for these than the test may take.
     const JOBS: usize = 700;
+    /// A run takes about a second, so this many overlap.
+    const WORKERS: usize = 5;
 
     #[tokio::test]
     async fn each_job_is_finished_or_left_in_memory() {
@@ -97,9 +99,9 @@ mod on_a_signal {
     #[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY"]
     async fn each_job_is_finished_or_left_in_rabbitmq() {
         for server in ["RABBITMQ", "GATEWAY"] {
-            for kind in ["classic", "quorum"] {
-                assert_each_job_is_finished_or_left(&url(server), Some(kind)).await;
-            }
+            let url = url(server);
+            let check = |kind| assert_each_job_is_finished_or_left(&url, Some(kind));
+            tokio::join!(check("classic"), check("quorum"));
         }
     }
 
@@ -123,8 +125,14 @@ mod on_a_signal {
         }
         with_timeout(futures_util::future::try_join_all(receipts)).await.unwrap();
 
-        let finished = with_timeout(run_and_interrupt(url, &queue)).await;
+        let mut finished = Vec::new();
+        for _ in 0..RUNS / WORKERS {
+            let runs = (0..WORKERS).map(|_| run_and_interrupt(url, &queue));
+            finished.extend(with_timeout(join_all(runs)).await.concat());
+        }
         let left = with_timeout(consume(&client, &queue, JOBS - finished.len())).await;
+        let left: Vec<usize> =
+            left.iter().map(|job| String::from_utf8_lossy(job.body()).parse().unwrap()).collect();
         let mut jobs = [&*finished, &*left].concat();
         jobs.sort_unstable();
         assert!(jobs.into_iter().eq(0..JOBS), "{url} {queue_type:?}: {finished:?} and {left:?}");
@@ -133,7 +141,9 @@ mod on_a_signal {
 
     /// Interrupts the program after its third job, and returns all jobs that it has finished.
     async fn run_and_interrupt(url: &str, queue: &str) -> Vec<usize> {
-        let mut worker = example("stop", url).arg(queue).stdout(Stdio::piped()).spawn().unwrap();
+        let mut command = example("stop", url);
+        command.arg(queue).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut worker = command.spawn().unwrap();
         let mut lines = BufReader::new(worker.stdout.take().unwrap()).lines();
         let mut finished = Vec::new();
         while let Some(line) = lines.next_line().await.unwrap() {
@@ -143,19 +153,8 @@ mod on_a_signal {
                 assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
             }
         }
-        let status = worker.wait().await.unwrap();
-        assert!(status.success(), "{url}: {status}");
+        let output = worker.wait_with_output().await.unwrap();
+        assert!(output.status.success(), "{url}: {output:?}");
         finished
-    }
-
-    /// Consumes the expected number of jobs, and any that follow shortly after them.
-    async fn consume(client: &Client, queue: &str, expected: usize) -> Vec<usize> {
-        let mut messages = client.subscribe(queue).await.unwrap();
-        let mut jobs = Vec::new();
-        loop {
-            let wait = Duration::from_millis(if jobs.len() < expected { 30_000 } else { 500 });
-            let Ok(job) = timeout(wait, messages.next()).await else { return jobs };
-            jobs.push(String::from_utf8_lossy(job.unwrap().body()).parse().unwrap());
-        }
     }
 }
