@@ -49,6 +49,7 @@ pub mod codec {}
 
 // Its first program needs `std`.
 /// [a-blocking-client]: crate::guide::loops#a-blocking-client
+/// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
 /// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
 /// [errors-page]: crate::guide::errors
 /// [heart-beats]: crate::guide::messaging#heart-beats
