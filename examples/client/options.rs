@@ -41,6 +41,7 @@ Options:
                           of about 256 bytes per message. If --header sets one of the three, none is
                           added. After more than 32 ACKs, UNSUBSCRIBE precedes DISCONNECT, so that a
                           quorum queue applies them all. That can reorder the remaining messages.
+                          Prefer --count to a pipe into head, which limits nothing.
     --json                Print JSON, one object per line: {\"headers\":[[name,value],…],\"body\":\"…\"},
                           the body as Rust's escape_ascii writes it. Malformed header lines
                           follow as \"malformed\":[line,…], written likewise.

@@ -25,7 +25,7 @@ pub(crate) async fn work(config: Config) -> Result<(), Error> {
         let result = job.body().to_ascii_uppercase();
         let to = job.header("reply-to").unwrap_or("/queue/results".into());
         if publish(&producer, &job, &to, &result).await.is_err() {
-            // If this fails too, the worker exits and the broker keeps the job.
+            // If this fails too, the worker exits and the job goes back to its queue.
             publish(&producer, &job, "/queue/jobs.failed", job.body()).await?;
         }
         let _ = job.ack().await; // If this fails, the broker delivers the job again.
