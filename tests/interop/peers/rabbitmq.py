@@ -155,6 +155,13 @@ def _definitions():
         "priority": 0,
         "definition": {"max-length": 1, "overflow": "reject-publish"},
     }
+    always_full = {
+        **one_message,
+        "vhost": "/",
+        "name": "always-full",
+        "pattern": "^always-full$",
+        "definition": {"max-length": 0, "overflow": "reject-publish"},
+    }
     return {
         "vhosts": [
             *({"name": host} for host in ("/", *OPEN_HOSTS, FULL_HOST, CLOSED_HOST)),
@@ -175,7 +182,7 @@ def _definitions():
                 "definition": {"delivery-limit": limit},
             }
             for limit in DELIVERY_LIMITS
-        ] + [one_message],
+        ] + [one_message, always_full],
         # Neither STOMP nor a policy can give a queue a single active consumer.
         "queues": [
             {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use stomp_proto::Client;
 use stomp_proto::client::{Event, ReceiptId};
 
-/// The receipts to wait for before disconnecting. It cannot wait for an `untracked_receipt`.
+/// The receipts to wait for before disconnecting.
 #[derive(Default)]
 struct Receipts {
     /// Insert the receipt of each request. After ABORT, remove those of the transaction's SENDs.

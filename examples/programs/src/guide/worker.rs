@@ -35,7 +35,8 @@ impl Worker {
             }
             Event::Message(order) => {
                 let receipt = client.next_receipt();
-                client.send(&SendRequest::new("/queue/answers").body("yes").receipt(receipt))?;
+                let answer = SendRequest::new("/queue/answers").header("persistent", "true");
+                client.send(&answer.body("yes").receipt(receipt))?;
                 if let Some(token) = order.token() {
                     self.answered.insert(receipt, token);
                 }
@@ -45,7 +46,7 @@ impl Worker {
                     let receipt = client.next_receipt();
                     client.ack(AckRequest::new(&token).receipt(receipt))?;
                 } else if client.unconfirmed().next().is_none() {
-                    // Without UNSUBSCRIBE, a quorum queue can drop ACKs that it has confirmed.
+                    // Without UNSUBSCRIBE, RabbitMQ can drop ACKs that it has confirmed.
                     // Disconnect in the same turn, so that no further order is answered.
                     if let Some(subscription) = self.subscription {
                         client.unsubscribe(subscription)?;

@@ -30,7 +30,7 @@ fn guide_worker_ends_with_a_confirmed_disconnect() {
         Program::run(command.arg("127.0.0.1:0").arg(listener.local_addr().unwrap().to_string()));
     let socket = TcpStream::connect(gateway.line().replace("listening on ", "")).unwrap();
     socket.set_read_timeout(Some(LIMIT)).unwrap();
-    let worker = std::thread::spawn(|| worker::run(socket, "/orders", "/answers"));
+    let worker = std::thread::spawn(|| worker::run(socket, "/orders", "/answers", 10));
 
     let (mut broker, _) = listener.accept().unwrap();
     broker.set_read_timeout(Some(LIMIT)).unwrap();

@@ -1,10 +1,12 @@
 //! Runs the programs of the README and the guide.
 
+mod broker;
 mod limits;
 
 mod chat;
 mod client;
 mod codec;
+mod consumer;
 mod endings;
 mod gateway;
 mod gateway_ids;

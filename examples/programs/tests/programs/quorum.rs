@@ -2,7 +2,7 @@
 //! handled may be back in the queue. `tests/interop/run` provides the server.
 
 use std::net::TcpStream;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use stomp_programs::library::{Ack, Command, Connection, Options, Reply};
@@ -12,6 +12,8 @@ use stomp_tokio::Client;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{sleep, timeout};
+
+use crate::broker::{Broker, Kind};
 
 /// Without UNSUBSCRIBE, RabbitMQ drops ACKs only in some runs.
 const ROUNDS: usize = 8;
@@ -27,9 +29,14 @@ pub(crate) mod worker {
 
     include!("../../src/guide/worker.rs");
 
-    /// Runs the worker until it has disconnected. Only the names of its queues are replaced.
-    /// Returns the most orders that it held at one time.
-    pub(crate) fn run(mut socket: TcpStream, orders: &str, answers: &str) -> usize {
+    /// Runs the worker until it has disconnected. Its queues and its prefetch on RabbitMQ are
+    /// replaced. Returns the most orders that it held at one time.
+    pub(crate) fn run(
+        mut socket: TcpStream,
+        orders: &str,
+        answers: &str,
+        prefetch: usize,
+    ) -> usize {
         let config = ClientConfig::new("/").login("guest").passcode("guest");
         let mut client = Client::new(config, Duration::ZERO).unwrap();
         let mut worker = Worker::default();
@@ -45,6 +52,8 @@ pub(crate) mod worker {
             }
             most_held = most_held.max(worker.answered.len());
             let output = output.replace("/queue/orders", orders).replace("/queue/answers", answers);
+            let output =
+                output.replace("prefetch-count:10\n", &format!("prefetch-count:{prefetch}\n"));
             socket.write_all(output.as_bytes()).unwrap();
             len = socket.read(&mut buffer).expect("the worker waits for ever");
             assert_ne!(len, 0, "the broker closed the connection");
@@ -55,49 +64,51 @@ pub(crate) mod worker {
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn guide_worker_repeats_no_order() {
-    check_worker(&broker_address()).await;
+    let broker = Broker::connect(Kind::Quorum).await;
+    check_worker(&broker, &broker.host_and_port()).await;
 }
 
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn guide_worker_repeats_no_order_through_the_gateway() {
+    let broker = Broker::connect(Kind::Quorum).await;
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
-    let gateway = Program::run(command.arg("127.0.0.1:0").arg(broker_address()));
-    check_worker(&gateway.line().replace("listening on ", "")).await;
+    let gateway = Program::run(command.arg("127.0.0.1:0").arg(broker.host_and_port()));
+    check_worker(&broker, &gateway.line().replace("listening on ", "")).await;
 }
 
-async fn check_worker(address: &str) {
-    let client = Client::connect(url().as_str()).await.unwrap();
+async fn check_worker(broker: &Broker, address: &str) {
     for round in 0..ROUNDS {
-        let orders = declare(&client, "orders").await;
-        let answers = declare(&client, "answers").await;
-        let producer = Producer::start(&client, &orders).await;
+        let orders = broker.queue().await;
+        let answers = broker.queue().await;
+        let producer = Producer::start(&broker.client, &orders).await;
         let queues = (orders.clone(), answers.clone());
         let socket = socket(address);
-        spawn_blocking(move || worker::run(socket, &queues.0, &queues.1)).await.unwrap();
+        // With its own small prefetch, the worker's bursts of ACKs are too short to be dropped.
+        spawn_blocking(move || worker::run(socket, &queues.0, &queues.1, BACKLOG)).await.unwrap();
         let sent = producer.stop().await;
-        let answered = count(&client, &answers).await;
+        let answered = broker.drain(&answers).await.len();
         assert!(answered > 0, "round {round}");
-        assert_eq!(answered + count(&client, &orders).await, sent, "round {round}");
+        assert_eq!(answered + broker.drain(&orders).await.len(), sent, "round {round}");
     }
 }
 
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn library_order_of_closing_repeats_no_message() {
-    let client = Client::connect(url().as_str()).await.unwrap();
+    let broker = Broker::connect(Kind::Quorum).await;
     for round in 0..ROUNDS {
-        let orders = declare(&client, "library").await;
-        let producer = Producer::start(&client, &orders).await;
-        timeout(LIMIT, consume_backlog(&orders)).await.unwrap();
+        let orders = broker.queue().await;
+        let producer = Producer::start(&broker.client, &orders).await;
+        timeout(LIMIT, consume_backlog(&broker, &orders)).await.unwrap();
         let sent = producer.stop().await;
-        assert_eq!(BACKLOG + count(&client, &orders).await, sent, "round {round}");
+        assert_eq!(BACKLOG + broker.drain(&orders).await.len(), sent, "round {round}");
     }
 }
 
 /// Acknowledges `BACKLOG` messages with the example library, and closes as its docs advise.
-async fn consume_backlog(queue: &str) {
-    let socket = socket(&broker_address());
+async fn consume_backlog(broker: &Broker, queue: &str) {
+    let socket = broker.socket();
     socket.set_nonblocking(true).unwrap();
     let socket = tokio::net::TcpStream::from_std(socket).unwrap();
     let options =
@@ -165,37 +176,6 @@ async fn send_orders(client: &Client, queue: &str, count: usize) {
     for receipt in receipts {
         receipt.await.unwrap();
     }
-}
-
-/// Creates a quorum queue, and returns a destination that does not declare it again.
-async fn declare(client: &Client, name: &str) -> String {
-    let name =
-        format!("{name}-{}", SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos());
-    let subscribe = client.subscribe(format!("/queue/{name}")).header("x-queue-type", "quorum");
-    subscribe.await.unwrap().unsubscribe().await.unwrap();
-    format!("/amq/queue/{name}")
-}
-
-/// Consumes a queue. A marker shows where it ends, and a pause lets late requeues arrive.
-async fn count(client: &Client, queue: &str) -> usize {
-    client.send(queue).body("end").await.unwrap();
-    let mut messages = client.subscribe(queue).await.unwrap();
-    let mut count = 0;
-    while timeout(LIMIT, messages.next()).await.unwrap().unwrap().body() != "end" {
-        count += 1;
-    }
-    while let Ok(Some(_)) = timeout(Duration::from_millis(500), messages.next()).await {
-        count += 1;
-    }
-    count
-}
-
-fn url() -> String {
-    std::env::var("STOMP_RABBITMQ").expect("STOMP_RABBITMQ")
-}
-
-fn broker_address() -> String {
-    url().split_once('@').unwrap().1.split('/').next().unwrap().to_owned()
 }
 
 fn socket(address: &str) -> TcpStream {

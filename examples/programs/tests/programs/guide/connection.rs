@@ -8,7 +8,7 @@ use stomp_proto::client::Event;
 use stomp_proto::{Client, ClientConfig};
 use stomp_test::peer::LIMIT;
 
-use super::broker::Broker;
+use crate::broker::Broker;
 
 pub(super) fn config() -> ClientConfig {
     ClientConfig::new("/").login("guest").passcode("guest")

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use stomp_proto::client::{EndTransaction, SendRequest, Transaction};
 use stomp_proto::{ClientConfig, CloseReason};
 
-use super::broker::{Broker, Kind};
 use super::connection::{Connection, config};
-use super::on_every_broker;
+use crate::broker::{Broker, Kind, on_every_broker};
 
 include!("../../../src/guide/finish.rs");
 

@@ -4,9 +4,8 @@
 use stomp_proto::Limits;
 use stomp_proto::client::{AckMode, SubscribeRequest, SubscriptionHandle};
 
-use super::broker::Broker;
 use super::connection::{Connection, config};
-use super::on_every_broker;
+use crate::broker::{Broker, Kind, on_every_broker};
 
 include!("../../../src/guide/transaction.rs");
 
@@ -19,6 +18,8 @@ const SMALL_OUTBOX: usize = 1000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     RefusedSend,
+    /// A queue that is full refuses a word, for which RabbitMQ sends no ERROR.
+    FullQueue,
     CutBeforeCommit,
     CutAfterCommit,
     /// The outbox fills in the middle of the transaction, so the program aborts it.
@@ -31,6 +32,16 @@ const FAULTS: [Fault; 4] =
 on_every_broker!(without_a_fault_each_word_is_stored_once);
 on_every_broker!(job_that_meets_a_fault_stays_in_its_queue);
 on_every_broker!(job_that_meets_a_fault_is_completed_after_a_reconnect);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY"]
+async fn job_stays_in_its_queue_if_a_full_queue_refuses_a_word() {
+    for kind in [Kind::RabbitMq, Kind::Quorum, Kind::Gateway] {
+        let broker = Broker::connect(kind).await;
+        let (jobs, _) = Run::until_fault(&broker, Fault::FullQueue).await.count().await;
+        assert!(jobs.contains(&body_of(FAULTY)), "{kind:?}");
+    }
+}
 
 async fn without_a_fault_each_word_is_stored_once(broker: &Broker) {
     let mut run = Run::start(broker, Limits::CLIENT).await;
@@ -117,6 +128,10 @@ impl<'a> Run<'a> {
             match fault {
                 Fault::RefusedSend if is_second_word => {
                     Some(frame.replace("/queue/words", broker.forbidden()))
+                }
+                // `tests/interop/peers/rabbitmq.py` has this queue's policy.
+                Fault::FullQueue if is_second_word => {
+                    Some(frame.replace("/queue/words", "/queue/always-full"))
                 }
                 Fault::CutBeforeCommit if has_begun && frame.starts_with("COMMIT\n") => None,
                 // This is the frame that the test adds after COMMIT.

@@ -2,8 +2,7 @@
 
 use std::iter::repeat_n;
 
-use super::broker::Broker;
-use super::on_every_broker;
+use crate::broker::{Broker, on_every_broker};
 use crate::quorum::worker;
 
 /// More than the 20 deliveries after which a quorum queue deletes a message.
@@ -21,7 +20,7 @@ async fn repeated_runs_answer_or_keep_each_order(broker: &Broker) {
     broker.fill(&orders, repeat_n("tea?".to_owned(), BACKLOG)).await;
     for run in 0..RUNS {
         broker.fill(&orders, repeat_n("tea?".to_owned(), ORDERS_PER_RUN)).await;
-        let most_held = worker::run(broker.socket(), &orders, &answers);
+        let most_held = worker::run(broker.socket(), &orders, &answers, PREFETCH);
         assert!(most_held <= PREFETCH, "run {run} held {most_held} orders");
     }
     let answered = broker.drain(&answers).await.len();

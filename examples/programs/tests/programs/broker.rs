@@ -1,18 +1,20 @@
 //! Fills and counts the queues of a real broker.
 
-use std::net::TcpStream;
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use stomp_broker::Protocol;
 use stomp_broker::backend::{Memory, MemoryLimits};
-use stomp_test::peer::LIMIT;
+use stomp_test::peer::{LIMIT, read_frame};
 use stomp_tokio::{Address, Client};
 use tokio::time::timeout;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// stomp-broker in this process.
+pub(crate) enum Kind {
+    /// A server with queues in memory. `connect` starts stomp-broker in this process.
     Memory,
     /// RabbitMQ with classic queues.
     RabbitMq,
@@ -23,14 +25,14 @@ pub(super) enum Kind {
     Gateway,
 }
 
-pub(super) struct Broker {
-    pub(super) kind: Kind,
+pub(crate) struct Broker {
+    pub(crate) kind: Kind,
     address: Address,
-    client: Client,
+    pub(crate) client: Client,
 }
 
 impl Broker {
-    pub(super) async fn connect(kind: Kind) -> Self {
+    pub(crate) async fn connect(kind: Kind) -> Self {
         let variable = |name| std::env::var(name).expect(name);
         let url = match kind {
             Kind::Memory => start_in_memory().await,
@@ -38,11 +40,45 @@ impl Broker {
             Kind::ActiveMq => variable("STOMP_ACTIVEMQ"),
             Kind::Gateway => variable("STOMP_GATEWAY"),
         };
-        let client = Client::connect(url.as_str()).await.unwrap();
+        Self::at(kind, &url).await
+    }
+
+    pub(crate) async fn at(kind: Kind, url: &str) -> Self {
+        let client = Client::connect(url).await.unwrap();
         Self { kind, address: url.parse().unwrap(), client }
     }
 
-    pub(super) fn socket(&self) -> TcpStream {
+    pub(crate) fn host_and_port(&self) -> String {
+        self.address.to_string()
+    }
+
+    /// Returns the address of a proxy for one connection, which replaces a program's own queue.
+    pub(crate) fn rename_queue(&self, own: &'static str, queue: &str) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let broker = self.socket();
+        let queue = queue.to_owned();
+        thread::spawn(move || {
+            let (program, _) = listener.accept().unwrap();
+            thread::scope(|scope| {
+                scope.spawn(|| {
+                    let _ = io::copy(&mut &broker, &mut &program);
+                    let _ = program.shutdown(Shutdown::Write);
+                });
+                while let Ok(frame) = read_frame(&mut &program) {
+                    let frame = frame.replace(
+                        &format!("destination:{own}\n"),
+                        &format!("destination:{queue}\n"),
+                    );
+                    (&broker).write_all((frame + "\0").as_bytes()).unwrap();
+                }
+                let _ = broker.shutdown(Shutdown::Write);
+            });
+        });
+        address
+    }
+
+    pub(crate) fn socket(&self) -> TcpStream {
         let socket = TcpStream::connect((self.address.host(), self.address.port())).unwrap();
         socket.set_nodelay(true).unwrap();
         socket.set_read_timeout(Some(LIMIT)).unwrap();
@@ -50,7 +86,7 @@ impl Broker {
     }
 
     /// Returns a destination for which the broker refuses a SEND.
-    pub(super) fn forbidden(&self) -> &'static str {
+    pub(crate) fn forbidden(&self) -> &'static str {
         match self.kind {
             Kind::ActiveMq => "/remote-temp-queue/ID\\cgone-1\\c1\\c1",
             _ => "/exchange/missing/key",
@@ -58,7 +94,7 @@ impl Broker {
     }
 
     /// Returns the destination of a new, empty queue.
-    pub(super) async fn queue(&self) -> String {
+    pub(crate) async fn queue(&self) -> String {
         static QUEUES: AtomicUsize = AtomicUsize::new(0);
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos();
         let queue = format!("/queue/guide-{time}-{}", QUEUES.fetch_add(1, Ordering::Relaxed));
@@ -71,7 +107,7 @@ impl Broker {
         format!("/amq{queue}")
     }
 
-    pub(super) async fn fill(&self, queue: &str, bodies: impl IntoIterator<Item = String>) {
+    pub(crate) async fn fill(&self, queue: &str, bodies: impl IntoIterator<Item = String>) {
         let mut receipts = Vec::new();
         for body in bodies {
             receipts.push(self.client.send(queue).body(body).start().await);
@@ -82,7 +118,7 @@ impl Broker {
     }
 
     /// Consumes a queue. A marker shows where it ends, and a pause lets late requeues arrive.
-    pub(super) async fn drain(&self, queue: &str) -> Vec<String> {
+    pub(crate) async fn drain(&self, queue: &str) -> Vec<String> {
         self.client.send(queue).body("end").await.unwrap();
         let mut messages = self.client.subscribe(queue).await.unwrap();
         let mut bodies = Vec::new();
@@ -111,3 +147,33 @@ async fn start_in_memory() -> String {
     tokio::spawn(broker.run(std::future::pending()));
     format!("stomp://guest:guest@{address}/%2F")
 }
+
+/// Defines a test for each broker that runs `check(&Broker)`. `tests/interop/run` provides the
+/// brokers of the ignored ones.
+macro_rules! on_every_broker {
+    ($check:ident) => {
+        $crate::broker::on_every_broker! {
+            $check:
+            in_memory: Memory,
+            #[ignore = "needs STOMP_RABBITMQ"] on_rabbitmq: RabbitMq,
+            #[ignore = "needs STOMP_RABBITMQ"] on_a_quorum_queue: Quorum,
+            #[ignore = "needs STOMP_ACTIVEMQ"] on_activemq: ActiveMq,
+            #[ignore = "needs STOMP_GATEWAY"] through_stomp_broker: Gateway,
+        }
+    };
+    ($check:ident: $($(#[$ignore:meta])? $name:ident: $kind:ident,)*) => {
+        mod $check {
+            use $crate::broker::{Broker, Kind};
+            $(
+                // The programs block the test's thread, so the broker needs another.
+                #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+                $(#[$ignore])?
+                async fn $name() {
+                    super::$check(&Broker::connect(Kind::$kind).await).await;
+                }
+            )*
+        }
+    };
+}
+
+pub(crate) use on_every_broker;
