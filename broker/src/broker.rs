@@ -155,6 +155,30 @@ impl<B: Backend> Broker<B> {
         self
     }
 
+    /// Raises the maximum number of SEND, ACK and NACK frames in one transaction. Default: 1,024.
+    ///
+    /// One more frame ends the session with an ERROR, and its transaction has no effect. The open
+    /// transactions of a session are still limited to 16 MiB together, or to one message if
+    /// [`max_message_size`](Self::max_message_size) is larger.
+    ///
+    /// Each frame takes memory beyond its size, so a higher limit lets every connection hold more.
+    /// With queues in RabbitMQ, the whole COMMIT must finish within the backend's request timeout.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`ErrorKind::InvalidInput`] if `count` is less than 1,024. Clients rely on that
+    /// many: stomp-tokio returns up to 1,000 messages in one transaction when a subscription ends.
+    pub fn max_transaction_frames(mut self, count: usize) -> io::Result<Self> {
+        let minimum = Limits::SERVER.max_transaction_frames;
+        if count < minimum {
+            let text =
+                format!("cannot limit a transaction to {count} frames: the minimum is {minimum}");
+            return Err(io::Error::new(ErrorKind::InvalidInput, text));
+        }
+        self.limits.max_transaction_frames = count;
+        Ok(self)
+    }
+
     /// Enables TCP keepalive on all STOMP listeners, including those added later. Default: off.
     ///
     /// It ends the session of a client that has vanished without closing its connection, so that its

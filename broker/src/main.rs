@@ -77,6 +77,9 @@ async fn serve(
     let mut broker = Broker::bind(options.config(), backend.clone(), &options.addresses()).await?;
     broker = broker.max_message_size(options.max_message_size.get());
     broker = broker.max_session_queues(options.max_session_queues.get());
+    broker = broker
+        .max_transaction_frames(options.max_transaction_frames)
+        .map_err(|error| format!("--max-transaction-frames: {error}"))?;
     if let Some(idle) = options.tcp_keepalive() {
         broker = broker.tcp_keepalive(idle).map_err(|error| format!("--tcp-keepalive: {error}"))?;
     }

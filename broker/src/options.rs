@@ -53,6 +53,13 @@ pub(crate) struct Options {
     /// exist
     #[arg(long, value_name = "NUMBER", default_value = "1024")]
     pub(crate) max_session_queues: NonZeroUsize,
+    /// Maximum number of SEND, ACK and NACK frames in one transaction, at least 1024
+    ///
+    /// The open transactions of a session are also limited to 16 MiB together. A higher number lets
+    /// each connection hold more memory. With --amqp, a whole COMMIT must finish within
+    /// --request-timeout.
+    #[arg(long, value_name = "NUMBER", default_value = "1024")]
+    pub(crate) max_transaction_frames: usize,
     /// End a session whose request waits this long for a full queue or for RabbitMQ
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     request_timeout: NonZeroU32,
@@ -127,7 +134,7 @@ enum DialectName {
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum SchemeName {
-    /// As in the STOMP plugin of RabbitMQ 4
+    /// As in the STOMP plugin of RabbitMQ 4.3
     #[default]
     Current,
     /// As in RabbitMQ's design of 2010: /queue, /topic and /exchange, and headers have no effect. Queues of

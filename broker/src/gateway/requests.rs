@@ -11,7 +11,9 @@ use stomp_proto::server::{
     Responder, SendFrame, SubscribeFrame, SubscriptionId, TransactionOperation, UnackedDelivery,
     UnsubscribeFrame,
 };
-use stomp_proto::{CloseReason, HeartBeat, ProtocolError, Refused};
+use stomp_proto::{CloseReason, HeartBeat, LimitKind, ProtocolError, Refused};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::block_in_place;
 use tracing::{info, warn};
 
 use super::refusals::{no_browsing, no_selectors, refuse, timed_out_while_waiting};
@@ -26,6 +28,8 @@ const SOFTWARE: &str = concat!(env!("CARGO_PKG_NAME"), "/", env!("CARGO_PKG_VERS
 
 /// The size in bytes from which a waiting SEND must not keep its read buffer alive.
 const LARGE_BODY_LEN: usize = 16 << 10;
+/// The number of frames above which preparing a COMMIT would noticeably delay other connections.
+const LARGE_COMMIT: usize = 1024;
 
 impl<C: Channel> Bridge<C> {
     pub(crate) fn handle(&mut self, server: &mut Server<C>, event: Event<C::Token>) {
@@ -41,6 +45,9 @@ impl<C: Channel> Bridge<C> {
             Event::Nack { frame, deliveries, responder } => {
                 let settled = Job::Settle(nack_outcome(frame.headers()), tokens(deliveries));
                 self.submit(server, vec![settled], responder);
+            }
+            Event::Commit { operations, responder, .. } if operations.len() > LARGE_COMMIT => {
+                run_blocking(|| self.commit(server, operations, responder));
             }
             Event::Commit { operations, responder, .. } => {
                 self.commit(server, operations, responder);
@@ -59,6 +66,12 @@ impl<C: Channel> Bridge<C> {
                 // Before CONNECTED, a smaller limit applies that has no option.
                 if self.is_accepted && is_body_too_large(&reason) {
                     warn!(session = self.session, "a body is too large; see --max-message-size");
+                }
+                if has_too_many_transaction_frames(&reason) {
+                    warn!(
+                        session = self.session,
+                        "a transaction has too many frames; see --max-transaction-frames"
+                    );
                 }
                 self.unacknowledged.extend(tokens(open));
                 self.closing = Closing::of(&reason);
@@ -293,6 +306,18 @@ impl<C: Channel> Bridge<C> {
     }
 }
 
+/// Runs a long computation, and lets another thread serve the other connections if the runtime can.
+///
+/// Idle workers do not help by themselves: while the worker that last polled the sockets is busy,
+/// nothing wakes them.
+fn run_blocking(work: impl FnOnce()) {
+    if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        block_in_place(work);
+    } else {
+        work();
+    }
+}
+
 /// Returns the credentials to try: the literal values, as the specification requires, and then the
 /// unescaped ones if they differ, because some clients escape CONNECT.
 fn logins(frame: &ConnectFrame) -> Vec<Login> {
@@ -314,6 +339,11 @@ fn tokens<T>(entries: Vec<UnackedDelivery<T>>) -> Vec<T> {
 fn is_body_too_large(reason: &CloseReason) -> bool {
     let CloseReason::Protocol(ProtocolError::Decode(error)) = reason else { return false };
     matches!(error.kind, DecodeErrorKind::BodyTooLong { .. })
+}
+
+fn has_too_many_transaction_frames(reason: &CloseReason) -> bool {
+    let CloseReason::Protocol(ProtocolError::LimitExceeded(limit)) = reason else { return false };
+    limit.kind == LimitKind::TransactionFrames
 }
 
 /// Whether a SUBSCRIBE has a non-empty selector.

@@ -38,6 +38,7 @@ mod fairness;
 mod isolation;
 mod keepalive;
 mod kubemq;
+mod large_transactions;
 mod load;
 mod logins;
 mod messages;

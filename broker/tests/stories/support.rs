@@ -206,6 +206,13 @@ impl Wire {
         within(self.next()).await.expect("the broker ended the stream")
     }
 
+    /// Like [`receive`](Self::receive), after a request that takes long in an unoptimised build.
+    #[cfg(unix)]
+    pub(crate) async fn receive_late(&mut self) -> String {
+        let frame = timeout(10 * TIMEOUT, self.next()).await.expect("timed out");
+        frame.expect("the broker ended the stream")
+    }
+
     /// Returns all frames up to the end of the stream.
     pub(crate) async fn receive_to_end(&mut self) -> Vec<String> {
         let mut frames = Vec::new();

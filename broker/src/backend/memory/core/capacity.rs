@@ -106,7 +106,7 @@ impl Store {
         let mut trims = Trims::new();
         let mut worst: Option<(Demand<'a>, Cause)> = None;
         for demand in demands {
-            if total > self.limits.pool() && demand.bytes > self.limits.share() {
+            if self.can_never_fit(total, demand.bytes) {
                 return Err(refusal::too_large(demand.name, &self.limits));
             }
             match self.decide(sender, total, demand) {
@@ -130,6 +130,12 @@ impl Store {
         let may_exceed = queue.is_some_and(|queue| self.may_exceed(sender, queue));
         let queue = SharedStr::new(name);
         Ok(Admission::Wait(Shortage { queue, bytes, total, cause, may_exceed }))
+    }
+
+    /// Whether a request of `total` bytes, which adds `bytes` to one of its queues, is too large even
+    /// for an empty store.
+    pub(super) fn can_never_fit(&self, total: usize, bytes: usize) -> bool {
+        total > self.limits.pool() && bytes > self.limits.share()
     }
 
     pub(super) fn decide(&self, sender: &Sender, total: usize, demand: Demand<'_>) -> Decision {

@@ -27,8 +27,23 @@ struct DryRun<'a> {
     bound: BTreeSet<(Binding<'a>, &'a str)>,
     /// The bytes that the steps add to the memory in use.
     total: usize,
-    /// The bytes that they add to each queue.
-    added: BTreeMap<&'a str, usize>,
+    added: Additions<'a>,
+}
+
+/// The bytes that the steps add to each queue.
+#[derive(Default)]
+struct Additions<'a> {
+    by_queue: BTreeMap<&'a str, usize>,
+    /// The most bytes that they add to one queue.
+    largest: usize,
+}
+
+impl<'a> Additions<'a> {
+    fn add(&mut self, queue: &'a str, message: &StoredMessage) {
+        let bytes = self.by_queue.entry(queue).or_default();
+        *bytes += message.bytes();
+        self.largest = self.largest.max(*bytes);
+    }
 }
 
 /// An exchange name and a routing key.
@@ -85,13 +100,18 @@ impl Store {
             owned: 0,
             bound: BTreeSet::new(),
             total: 0,
-            added: BTreeMap::new(),
+            added: Additions::default(),
         };
         for step in steps {
             dry_run.check(step)?;
+            // `admit` refuses the request whatever follows. Routing the rest of a large transaction
+            // to thousands of subscribers would hold the lock for many seconds.
+            if self.can_never_fit(dry_run.total, dry_run.added.largest) {
+                break;
+            }
         }
         let demand = |(name, bytes)| Demand { name, queue: self.queue_named(name), bytes };
-        self.admit(sender, dry_run.total, dry_run.added.into_iter().map(demand))
+        self.admit(sender, dry_run.total, dry_run.added.by_queue.into_iter().map(demand))
     }
 }
 
@@ -184,7 +204,7 @@ impl<'a> DryRun<'a> {
         let existing = self.store.route(exchange, key);
         let mut count = existing.len();
         for queue in existing.iter().filter_map(|id| self.store.queues.get(id)) {
-            *self.added.entry(&queue.name).or_default() += message.bytes();
+            self.added.add(&queue.name, message);
         }
         // Exact matching is enough, because no plan that publishes binds a pattern.
         let bound = self.bound.range((binding, "")..).take_while(|(bound, _)| *bound == binding);
@@ -195,7 +215,7 @@ impl<'a> DryRun<'a> {
             }
             if self.known(name).is_some() {
                 count += 1;
-                *self.added.entry(name).or_default() += message.bytes();
+                self.added.add(name, message);
             }
         }
         if count > 0 {
