@@ -330,7 +330,9 @@ impl<'a> AmqpLink<'a> {
     ///
     /// Since RabbitMQ 4.3, `basic.nack` does not count towards the delivery limit of a quorum
     /// queue, while `basic.reject` and closing the channel do. So messages that the client never
-    /// saw are requeued with `basic.nack`.
+    /// saw are requeued with `basic.nack`. According to RabbitMQ's source, that has two gaps: a
+    /// delayed-retry policy delays these messages too, and closing the channel can drop the nacks
+    /// beyond 32 pending ones, whose messages then count after all.
     ///
     /// A quorum queue redelivers in the order of requeueing, and a message that is always overtaken
     /// reaches the limit. So the older, unacknowledged messages go first. If there are no others,
