@@ -25,7 +25,8 @@ use crate::session::{
 };
 use crate::version::Version;
 
-/// A sans-IO STOMP client. See the [module documentation](super) for an example.
+/// A sans-IO STOMP client. The [guide](crate::guide) introduces it, and the
+/// [module documentation](super) has its states.
 ///
 /// Requests fail with [`RequestError::NotConnected`] before CONNECTED and after
 /// [`Client::disconnect`], and with [`RequestError::Ended`] once the session has ended. A failed

@@ -103,9 +103,10 @@ impl<I: Instant> Client<I> {
     /// Between [`Client::reconnect`] and CONNECTED, this queues nothing and only prevents the
     /// resubscription. Use it to drop a subscription that the broker refuses in every session.
     ///
-    /// To finish deleting a durable subscription whose UNSUBSCRIBE an earlier session left
-    /// [unconfirmed](Client::unconfirmed), repeat the request with the same handle. The client
-    /// remembers the last [`max_subscriptions`](crate::Limits::max_subscriptions) such handles.
+    /// A durable subscription outlives its session, and an UNSUBSCRIBE with the broker's own header
+    /// deletes it. If a session ends with that request [unconfirmed](Client::unconfirmed), repeat it
+    /// with the same handle after the next CONNECTED. The client remembers the last
+    /// [`max_subscriptions`](crate::Limits::max_subscriptions) such handles.
     /// Brokers can only end a subscription of the current session, so the client first subscribes
     /// again, with `client` mode in place of `auto` so that no message is consumed.
     ///

@@ -59,10 +59,10 @@
 //! never has to stop reading. For a prefetch of 32 and messages of 500 kB, 20 MB is enough.
 //!
 //! **A paused server can mistake a client that is leaving for a dead one.** A client sends no
-//! heart-beats after DISCONNECT. If that frame is still in the inbox, the server reports
-//! [`PeerSilent`](crate::CloseReason::PeerSilent) and stops taking work. Dropping the driver would
-//! lose the client's last requests, so resume events and handle them until `Closed`. If you cannot
-//! resume without work, [restart the timeout](Session::handle_partial_input).
+//! heart-beats after DISCONNECT. If that frame is still in the inbox, the driver returns
+//! [`Activity::Ending`] with [`PeerSilent`](crate::CloseReason::PeerSilent), and stops taking work.
+//! Dropping the driver would lose the client's last requests, so resume events and handle them until
+//! `Closed`. The guide's [gateway](crate::guide::gateway) shows what to do if you cannot resume yet.
 
 mod link;
 mod schedule;

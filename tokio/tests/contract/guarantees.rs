@@ -56,8 +56,8 @@ const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection w
     ERROR. The client then [infers the refusal](#a-refused-subscription-over-websocket), and \
     `status` may not show it.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
-const DELIVERY_COUNT: &str = "A quorum queue's redelivered message is not always returned. That \
-    [depends on RabbitMQ's version](#rabbitmq-43).";
+const DELIVERY_COUNT: &str = "A quorum queue's redelivered message may stay with the connection \
+    until that ends. That [depends on RabbitMQ's version](#rabbitmq-43).";
 const FAILED_NACK: &str = "A NACK in a transaction makes the commit fail.";
 const EARLY_ERROR: &str = "An ERROR of the Spring application names no frame, and can overtake the \
     receipts of its broker. Subscribe one at a time.";
