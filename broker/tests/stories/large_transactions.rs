@@ -176,16 +176,18 @@ async fn other_sessions_are_served_while_a_large_commit_waits_for_its_queue() {
     sender.request("").await;
 }
 
-/// The check holds the lock of all queues. The missing exchange shows whether it reached the end.
+/// The broker stops routing such a COMMIT, but still reports its other faults first.
 #[tokio::test]
-async fn check_of_a_commit_stops_once_it_cannot_fit_into_memory() {
+async fn commit_that_can_never_fit_into_memory_is_refused_whole() {
     let options = ["--tcp", "127.0.0.1:0", "--memory", "4"];
     let program = spawn_broker(&[&options[..], &RAISED].concat());
     let address = program.address("tcp");
     let missing = "SEND\ndestination:/exchange/missing\ntransaction:t\n\n\0";
-    for (count, message) in [(2000, "not_found"), (4000, "resource_error")] {
+    for (count, last, message) in
+        [(2000, missing, "not_found"), (4000, missing, "not_found"), (4000, "", "resource_error")]
+    {
         let mut sender = connect(address).await;
-        sender.send(&format!("{BEGIN}{}{missing}{COMMIT}", sends(0..count))).await;
+        sender.send(&format!("{BEGIN}{}{last}{COMMIT}", sends(0..count))).await;
         let error = sender.receive().await;
         assert_eq!(header(&error, "message"), Some(message), "{error}");
     }

@@ -19,7 +19,7 @@ def tell_stories(rabbit, is_quick):
     if is_quick:
         # These are slow and use no RabbitMQ: `cargo test` runs them in the same way.
         options += ["--skip", "pressure::", "--skip", "startup_check_times_out"]
-    return _test("stories", rabbit, build, options)
+    return _test("stories", rabbit, build, options) or _test("heap", rabbit, build, ["--ignored"])
 
 
 def attack(rabbit):

@@ -104,11 +104,6 @@ impl Store {
         };
         for step in steps {
             dry_run.check(step)?;
-            // `admit` refuses the request whatever follows. Routing the rest of a large transaction
-            // to thousands of subscribers would hold the lock for many seconds.
-            if self.can_never_fit(dry_run.total, dry_run.added.largest) {
-                break;
-            }
         }
         let demand = |(name, bytes)| Demand { name, queue: self.queue_named(name), bytes };
         self.admit(sender, dry_run.total, dry_run.added.by_queue.into_iter().map(demand))
@@ -201,6 +196,11 @@ impl<'a> DryRun<'a> {
     ) -> Result<(), ErrorResponse> {
         let (exchange, key) = binding;
         self.check_exchange(exchange)?;
+        // `admit` refuses the request whatever follows. Routing the rest of a large transaction to
+        // thousands of subscribers would hold the lock for many seconds.
+        if self.store.can_never_fit(self.total, self.added.largest) {
+            return Ok(());
+        }
         let existing = self.store.route(exchange, key);
         let mut count = existing.len();
         for queue in existing.iter().filter_map(|id| self.store.queues.get(id)) {
