@@ -66,7 +66,7 @@ pub(crate) async fn serve(transport: impl Transport, store: Store) {
     loop {
         let is_paused = session.pending_requests >= MAX_PENDING;
         tokio::select! {
-            // Results are not work, which is polled only while the session is connected.
+            // The driver polls work only while the session is connected, so results need a branch.
             Some(result) = results.recv() => session.answer(driver.session(), result),
             // Work must be cancel safe. `recv` is, and `Store::take` is not.
             activity = driver.next_activity(is_paused, taken.recv()) => match activity {

@@ -51,7 +51,7 @@ struct Broker {
 impl Broker {
     /// Starts the session of a new connection.
     fn open(&mut self, config: ServerConfig, now: Duration) {
-        // With a random prefix, an ACK from an earlier session cannot settle a message of this one.
+        // With a random prefix, an ACK from an earlier session cannot remove a message of this one.
         let prefix = format!("{:016x}-", RandomState::new().hash_one(()));
         self.sessions.push(Server::new(config.message_id_prefix(prefix), now));
     }
