@@ -164,6 +164,19 @@ fn disconnect_is_answered_after_requests_that_add_to_a_backlog() {
 }
 
 #[test]
+fn backlog_of_one_queue_does_not_hold_up_another() {
+    // The backlog's queue is `/queue/a`, and these names come before and after it.
+    for other in ["/queue/A", "/queue/b"] {
+        let now = Duration::ZERO;
+        let mut broker = with_backlog(Limits { max_outbox_len: 1000, ..Limits::SERVER });
+        broker.turn(1, now, &format!("SEND\ndestination:{other}\n\nother\0"));
+        let subscribe = format!("{SUBSCRIBE}SUBSCRIBE\nid:1\ndestination:{other}\n\n\0");
+        let written = broker.turn(0, now, &subscribe);
+        assert!(written.contains("\n\nother\0") && written.contains("\n\nhi\0"), "{written}");
+    }
+}
+
+#[test]
 fn backlog_is_delivered_after_writes_and_acks_free_capacity() {
     for limits in [
         Limits { max_outbox_len: 1000, ..Limits::SERVER },

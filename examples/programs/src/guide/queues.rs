@@ -23,21 +23,20 @@ struct Queue {
 }
 
 impl Queue {
-    /// Consumers take turns. If all refuse the message, it waits.
-    fn dispatch(&mut self, sessions: &mut [Server<Duration, Message>]) {
-        'messages: while let Some(mut message) = self.waiting.pop_front() {
-            for _ in 0..self.consumers.len() {
-                self.consumers.rotate_left(1);
-                let Some(&(who, subscription)) = self.consumers.back() else { break };
-                let delivery = message.delivery.clone();
-                match sessions[who].deliver(subscription, &delivery, message) {
-                    Ok(_) => continue 'messages,
-                    Err(Refused { value, .. }) => message = value,
-                }
+    /// Consumers take turns. If all refuse the oldest message, it waits, and this returns `false`.
+    fn deliver_one(&mut self, sessions: &mut [Server<Duration, Message>]) -> bool {
+        let Some(mut message) = self.waiting.pop_front() else { return false };
+        for _ in 0..self.consumers.len() {
+            self.consumers.rotate_left(1);
+            let Some(&(who, subscription)) = self.consumers.back() else { break };
+            let delivery = message.delivery.clone();
+            match sessions[who].deliver(subscription, &delivery, message) {
+                Ok(_) => return true,
+                Err(Refused { value, .. }) => message = value,
             }
-            self.waiting.push_front(message);
-            break;
         }
+        self.waiting.push_front(message);
+        false
     }
 }
 
@@ -140,8 +139,13 @@ impl Broker {
             self.handle(who, event);
         }
         // A full outbox blocks requests, so handle all of them before refilling it.
-        for queue in self.queues.values_mut() {
-            queue.dispatch(&mut self.sessions);
+        // Queues take turns, so that the backlog of one does not hold up the others.
+        let mut has_delivered = true;
+        while has_delivered {
+            has_delivered = false;
+            for queue in self.queues.values_mut() {
+                has_delivered |= queue.deliver_one(&mut self.sessions);
+            }
         }
     }
 
