@@ -47,7 +47,7 @@
 //! | Disconnecting | `reconnect` | `disconnect_timeout`, `max_disconnect_timeout`, heart-beat timeout, `receipt_timeout` |
 //! | Closed | `reconnect` | `close_timeout` |
 //!
-//! ¹ Except for ["Subscription not found"](Notice::SubscriptionNotFound), which RabbitMQ sends for
+//! ¹ Except for [`Subscription not found`](Notice::SubscriptionNotFound), which RabbitMQ sends for
 //! each message that was in flight when you unsubscribed.
 //!
 //! ² Only after `reconnect`, to [prevent a resubscription](Client::unsubscribe).

@@ -24,7 +24,7 @@ struct Broker {
     plain_port: u16,
     ws_port: u16,
     stomps_port: u16,
-    wss_port: u16,
+    secure_port: u16,
     certificate: CertificateDer<'static>,
     certificate_pem: String,
 }
@@ -45,14 +45,14 @@ impl Broker {
         let ports: Vec<_> = broker.addresses().map(|(_, address)| address.port()).collect();
         let [plain_port, ws_port] = ports.try_into().unwrap();
         let ports: Vec<_> = broker.tls_addresses().map(|(_, address)| address.port()).collect();
-        let [stomps_port, wss_port] = ports.try_into().unwrap();
+        let [stomps_port, secure_port] = ports.try_into().unwrap();
         tokio::spawn(broker.run(core::future::pending()));
         let certificate = identity.cert.der().clone();
         Self {
             plain_port,
             ws_port,
             stomps_port,
-            wss_port,
+            secure_port,
             certificate,
             certificate_pem: identity.cert.pem(),
         }
@@ -81,7 +81,7 @@ async fn backlog_passes_between_the_tls_listeners_of_stomp_broker() {
     with_timeout(async {
         let broker = Broker::start().await;
         let mut clients = Vec::new();
-        for (scheme, port) in [("stomps", broker.stomps_port), ("wss", broker.wss_port)] {
+        for (scheme, port) in [("stomps", broker.stomps_port), ("wss", broker.secure_port)] {
             let config = broker.config(&format!("{scheme}://localhost:{port}"));
             clients.push(config.connect().await.unwrap());
         }
@@ -169,7 +169,7 @@ async fn error_names_missing_root_certificates_only_if_there_are_none() {
         let other = other.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
         let urls = [
             format!("stomps://localhost:{}", broker.stomps_port),
-            format!("wss://localhost:{}", broker.wss_port),
+            format!("wss://localhost:{}", broker.secure_port),
         ];
         for (pem, has_roots) in [("", false), (&other, true)] {
             fs::write(roots, pem).unwrap();

@@ -280,12 +280,12 @@ async fn reply_while_paused(driver: &mut ServerDriver) -> Option<(usize, CloseRe
                     driver.session().confirm(responder);
                 }
                 Activity::Work(()) => {
-                    drop(driver.session().deliver(subscription, &reply, ()).unwrap());
+                    _ = driver.session().deliver(subscription, &reply, ()).unwrap();
                     replies += 1;
                     is_paused = false;
                 }
                 Activity::Ending(CloseReason::PeerSilent) => {
-                    driver.session().handle_partial_input()
+                    driver.session().handle_partial_input();
                 }
                 Activity::Ending(reason)
                 | Activity::Event(server::Event::Closed { reason, .. }) => {

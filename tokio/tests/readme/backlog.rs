@@ -120,8 +120,8 @@ async fn assert_client_keeps_a_backlog(url: String) {
     for (mode, count) in cases {
         let queue = format!("/queue/backlog-{}", fastrand::u64(..));
         let mut sent = fill(&client, &queue, (RUNS + 3) * count + SURPLUS).await;
-        let send = ["send", &queue, "hello", "--header", "destination-type:ANYCAST"];
-        output_of(command_line_client(&url, &send)).await;
+        let arguments = ["send", &queue, "hello", "--header", "destination-type:ANYCAST"];
+        output_of(command_line_client(&url, &arguments)).await;
         sent.push("hello".to_owned());
 
         let mut printed = Vec::new();

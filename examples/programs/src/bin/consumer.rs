@@ -9,7 +9,8 @@ use stomp_proto::{Client, ClientConfig, HeartBeat, RequestError};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let socket = TcpStream::connect(std::env::args().nth(1).unwrap_or("localhost:61613".into()))?;
-    let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(5)));
+    let config = ClientConfig::new("/").login("guest").passcode("guest");
+    let config = config.heart_beat(HeartBeat::every(Duration::from_secs(5)));
     let mut driver = Driver::new(Client::new(config, Instant::now())?, socket)?;
     let queue = SubscribeRequest::new("/queue/a")
         .ack_mode(AckMode::ClientIndividual)
