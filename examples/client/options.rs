@@ -36,10 +36,10 @@ Options:
     --count N             End after that many messages, at least 1. Default: when the broker ends.
                           Except in auto mode, it also limits what the broker sends ahead, because a
                           quorum queue deletes a message that is left unacknowledged too often.
-                          SUBSCRIBE gets prefetch-count:N, at most 1000. If N is at most 1000, it
+                          SUBSCRIBE gets prefetch-count:N, at most 65535. If N is at most 1000, it
                           also gets activemq.prefetchSize:N, and for Artemis a consumer-window-size
                           of about 256 bytes per message. If --header sets one of the three, none is
-                          added. After more than 32 ACKs, UNSUBSCRIBE precedes DISCONNECT, so that a
+                          added. After more than 33 ACKs, UNSUBSCRIBE precedes DISCONNECT, so that a
                           quorum queue applies them all. That can reorder the remaining messages.
                           Prefer --count to a pipe into head, which limits nothing.
     --json                Print JSON, one object per line: {\"headers\":[[name,value],…],\"body\":\"…\"},

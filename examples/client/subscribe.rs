@@ -11,8 +11,11 @@ use super::failure::{Failure, unless_closed};
 use super::options::Subscribe;
 use super::print;
 
-/// The largest prefetch that `--count` requests. It is enough to hide the round trip of an ACK.
-const MAX_PREFETCH: u64 = 1000;
+/// The largest `prefetch-count` that RabbitMQ accepts.
+const MAX_PREFETCH: u64 = 65_535;
+
+/// ActiveMQ's default prefetch for a queue.
+const DEFAULT_PREFETCH: u64 = 1000;
 
 /// The headers that limit the unacknowledged messages: on RabbitMQ and stomp-broker, on ActiveMQ,
 /// and on Artemis, which counts bytes.
@@ -24,7 +27,7 @@ const SMALL_MESSAGE_LEN: u64 = 256;
 
 /// The number of ACKs that a quorum queue accepts in one burst. If the connection ends without an
 /// UNSUBSCRIBE, it can discard any further ones.
-const MAX_ACK_BURST: u64 = 32;
+const MAX_ACK_BURST: u64 = 33;
 
 pub(crate) fn subscribe(
     mut driver: Driver<Client<Instant>>,
@@ -112,9 +115,8 @@ pub(crate) fn subscribe(
 fn prefetch_headers(count: u64) -> Vec<(String, String)> {
     let [rabbitmq, activemq, artemis] = PREFETCH_HEADERS.map(String::from);
     let mut headers = vec![(rabbitmq, count.min(MAX_PREFETCH).to_string())];
-    // These two brokers have a default limit. One below the count could lose wanted messages,
-    // because ActiveMQ can discard what a topic's subscriber has not prefetched.
-    if count <= MAX_PREFETCH {
+    // The other two brokers have a default limit, which is small enough for a large count.
+    if count <= DEFAULT_PREFETCH {
         // Artemis delivers another message while any byte of the window is left.
         let window = (count - 1) * SMALL_MESSAGE_LEN + 1;
         headers.extend([(activemq, count.to_string()), (artemis, window.to_string())]);

@@ -420,8 +420,8 @@ fn count_limits_the_prefetch_unless_a_header_does() {
         ("--count 1", ["1", "1", "1"]),
         ("--count 2 --ack client-individual", ["2", "2", "257"]),
         ("--count 1000 --ack client", ["1000", "1000", "255745"]),
-        ("--count 1001", ["1000", "", ""]),
-        ("--count 18446744073709551615", ["1000", "", ""]),
+        ("--count 1001", ["1001", "", ""]),
+        ("--count 18446744073709551615", ["65535", "", ""]),
         ("--count 1 --header selector:a", ["1", "1", "1"]),
         ("--count 1 --header prefetch-count:7", ["7", "", ""]),
         ("--count 1 --header activemq.prefetchSize:7", ["", "7", ""]),
@@ -442,10 +442,10 @@ fn count_limits_the_prefetch_unless_a_header_does() {
 #[test]
 fn only_a_long_burst_of_acks_is_followed_by_unsubscribe() {
     for (options, expected) in [
-        ("--count 32", [Command::Ack, Command::Disconnect]),
-        ("--count 33", [Command::Unsubscribe, Command::Disconnect]),
-        ("--count 33 --ack client-individual", [Command::Unsubscribe, Command::Disconnect]),
-        ("--count 33 --ack auto", [Command::Subscribe, Command::Disconnect]),
+        ("--count 33", [Command::Ack, Command::Disconnect]),
+        ("--count 34", [Command::Unsubscribe, Command::Disconnect]),
+        ("--count 34 --ack client-individual", [Command::Unsubscribe, Command::Disconnect]),
+        ("--count 34 --ack auto", [Command::Subscribe, Command::Disconnect]),
     ] {
         let args = format!("{SUBSCRIBE} {options}");
         let ((status, ..), server) = run_with_broker(broker_with(&plain(), 40), &args, client);

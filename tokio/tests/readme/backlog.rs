@@ -114,9 +114,9 @@ pub(crate) async fn assert_keeps_a_backlog(name: &str, url: &str, queue: &str, b
 /// Checks the `client` example of stomp-proto.
 async fn assert_client_keeps_a_backlog(url: String) {
     let client = Client::connect(&url).await.unwrap();
-    // A quorum queue accepts 32 ACKs in a burst, so `client` unsubscribes only after more.
+    // A quorum queue accepts 33 ACKs in a burst, so `client` unsubscribes only after more.
     let cases =
-        [("client", 1), ("client-individual", 1), ("client", 32), ("client-individual", 100)];
+        [("client", 1), ("client-individual", 1), ("client", 33), ("client-individual", 100)];
     for (mode, count) in cases {
         let queue = format!("/queue/backlog-{}", fastrand::u64(..));
         let mut sent = fill(&client, &queue, (RUNS + 3) * count + SURPLUS).await;
