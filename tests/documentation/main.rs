@@ -113,6 +113,7 @@ fn the_index_of_examples_has_a_command_for_each_program() {
         let folder = path.parent().unwrap().file_name().unwrap().to_string_lossy();
         let (title, command) = match (&*folder, &*name) {
             ("bin", _) => (&name, format!("cargo run -p stomp-programs --bin {name}")),
+            ("guide", _) if path.starts_with(root().join("examples/programs/tests")) => continue,
             ("guide", _) => (&name, "cargo test --doc guide::".to_owned()),
             ("programs", _) => continue,
             (_, "main") => (&folder, format!("cargo run --example {folder}")),
