@@ -41,13 +41,17 @@ impl Splitter {
 }
 
 /// Queues the whole transaction, and returns the receipts to wait for.
-fn send_words(job: &Message, client: &mut Client<Duration>) -> Result<BTreeSet<ReceiptId>, RequestError> {
+fn send_words(
+    job: &Message,
+    client: &mut Client<Duration>,
+) -> Result<BTreeSet<ReceiptId>, RequestError> {
     let transaction = client.begin()?;
     let mut receipts = BTreeSet::new();
     // Rule 1: ask for a receipt on each SEND and on COMMIT, and commit without waiting for them.
     for word in String::from_utf8_lossy(job.body()).split_whitespace() {
         let receipt = client.next_receipt();
-        let request = SendRequest::new("/queue/words").header("persistent", "true").body(word.to_owned());
+        let request = SendRequest::new("/queue/words").header("persistent", "true");
+        let request = request.body(word.to_owned());
         let queued = client.send(&request.transaction(&transaction).receipt(receipt));
         if let Err(error) = queued {
             // The outbox is full, for example. Rule 4: after ABORT, wait for none of the receipts.
@@ -57,7 +61,8 @@ fn send_words(job: &Message, client: &mut Client<Duration>) -> Result<BTreeSet<R
         receipts.insert(receipt);
     }
     let receipt = client.next_receipt();
-    client.commit(EndTransaction::new(transaction).receipt(receipt)).map_err(|refused| refused.error)?;
+    let commit = EndTransaction::new(transaction).receipt(receipt);
+    client.commit(commit).map_err(|refused| refused.error)?;
     receipts.insert(receipt);
     Ok(receipts)
 }
