@@ -96,6 +96,25 @@ async fn transaction_beyond_the_limit_has_no_effect_and_the_log_names_the_option
     }
 }
 
+/// With RabbitMQ, the broker checks a large transaction in several parts.
+#[tokio::test]
+async fn refusal_in_any_part_of_a_large_transaction_publishes_nothing() {
+    let (program, address) = start(&RAISED).await;
+    let mut consumer = connect(address).await;
+    consumer.request(SUBSCRIBE).await;
+    let missing = "SEND\ndestination:/exchange/missing\ntransaction:t\n\n\0";
+    for position in [0, 1023, 1024, 2100] {
+        let mut sender = connect(address).await;
+        let (before, after) = (sends(0..position), sends(position..2100));
+        sender.send(&format!("{BEGIN}{before}{missing}{after}{COMMIT}")).await;
+        let error = sender.receive().await;
+        assert_eq!(header(&error, "message"), Some("not_found"), "{position}: {error}");
+        sender.close().await;
+    }
+    expect_drained(consumer).await;
+    program.terminate();
+}
+
 #[tokio::test]
 async fn limit_in_bytes_stays() {
     let (program, address) = start(&RAISED).await;

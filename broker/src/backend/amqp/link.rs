@@ -25,6 +25,10 @@ use super::step::{AmqpStep, ConsumerNumber, Leftovers, Publish, Start};
 use super::window::{AmqpConsumer, Refills};
 use crate::backend::interface::Outcome;
 
+/// The number of messages that a COMMIT tries in one AMQP transaction. RabbitMQ 4.3 refuses more
+/// than its `channel_tx_message_max`, which is 10,000 by default.
+const MAX_DRY_RUN_LEN: usize = 1024;
+
 pub(super) struct AmqpLink<'a> {
     connected: &'a AmqpConnection,
     quorum_queues: &'a QuorumQueues,
@@ -150,7 +154,10 @@ impl<'a> AmqpLink<'a> {
             }
         }
         let dry_run = self.transactions().await?;
-        for message in &messages {
+        for (index, message) in messages.iter().enumerate() {
+            if index > 0 && index % MAX_DRY_RUN_LEN == 0 {
+                dry_run.tx_rollback().await?;
+            }
             self.publish(&dry_run, message.clone()).await?;
         }
         dry_run.tx_rollback().await?;
