@@ -38,10 +38,10 @@ use crate::version::Version;
 /// # Stale tokens
 ///
 /// Ack tokens, transactions and receipt ids are valid only in the session that issued them.
-/// Subscription handles also survive [`reconnect`](Client::reconnect). Anywhere else they fail with
-/// [`UsageError::Stale`], even after their client was dropped. On targets without atomic
-/// read-modify-write operations, such as `thumbv6m`, a new client may accept those of a dropped one,
-/// so drop them together with their client.
+/// Subscription handles also survive [`reconnect`](Client::reconnect). Using any of these values where
+/// it is not valid fails with [`UsageError::Stale`], even after its client was dropped. On targets
+/// without atomic read-modify-write operations, such as `thumbv6m`, a new client may accept those of a
+/// dropped one, so drop them together with their client.
 pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feature = "std"))] I> {
     pub(crate) connection: Connection<I>,
     pub(super) state: SessionState,

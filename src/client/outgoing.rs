@@ -95,24 +95,26 @@ impl<I: Instant> Client<I> {
     /// Queues an UNSUBSCRIBE frame. Pass a [`SubscriptionHandle`], or an [`UnsubscribeRequest`] to
     /// add headers or a receipt.
     ///
-    /// Messages in flight still arrive, with a token but without a subscription, unless you
-    /// [reuse its id](SubscribeRequest::id).
+    /// Messages in flight still arrive. Their [`subscription`](super::Message::subscription) is `None`,
+    /// or the new subscription if you [reuse the id](SubscribeRequest::id). They have a token, but many
+    /// brokers [refuse their ACK](crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive).
     ///
     /// # After a reconnect
     ///
     /// Between [`Client::reconnect`] and CONNECTED, this queues nothing and only prevents the
     /// resubscription. Use it to drop a subscription that the broker refuses in every session.
     ///
-    /// A durable subscription outlives its session, and an UNSUBSCRIBE with the broker's own header
-    /// deletes it. If a session ends with that request [unconfirmed](Client::unconfirmed), repeat it
-    /// with the same handle after the next CONNECTED. The client remembers the last
-    /// [`max_subscriptions`](crate::Limits::max_subscriptions) such handles.
-    /// Brokers can only end a subscription of the current session, so the client first subscribes
-    /// again, with `client` mode in place of `auto` so that no message is consumed.
+    /// A durable subscription outlives its session, and an UNSUBSCRIBE with a header such as RabbitMQ's
+    /// `durable:true` deletes it. If a session ends with that request
+    /// [unconfirmed](Client::unconfirmed), repeat it with the same handle after the next CONNECTED. The
+    /// client remembers the last [`max_subscriptions`](crate::Limits::max_subscriptions) such handles.
+    /// Brokers can only end a subscription of the current session, so the repeated call queues a
+    /// SUBSCRIBE before the UNSUBSCRIBE. That SUBSCRIBE has `client` mode in place of `auto`, so that
+    /// it consumes no message.
     ///
     /// Do not repeat the UNSUBSCRIBE of an ordinary subscription. It ended with its connection, and
-    /// RabbitMQ would hold the messages that it delivers between the two frames until the new
-    /// connection closes.
+    /// RabbitMQ would hold the messages that it delivers between that SUBSCRIBE and the UNSUBSCRIBE
+    /// until the new connection closes.
     ///
     /// # Errors
     ///

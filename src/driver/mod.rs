@@ -50,7 +50,8 @@
 //! heart-beats and takes work. Incoming frames collect in the inbox, its buffer of undecoded input.
 //! Once that exceeds [`max_inbox_len`](crate::Limits::max_inbox_len), the driver stops reading, so the
 //! peer has to wait. It then cannot see the peer's heart-beats, and stops checking them. If the
-//! connection ends during a pause, you get [`Activity::Ending`].
+//! connection ends during a pause, you get [`Activity::Ending`] as an early warning. The remaining
+//! events and `Closed` follow when you resume.
 //!
 //! **RabbitMQ closes a connection that you stop reading**, and redelivers its unacknowledged messages.
 //! Before you pause a consumer, subscribe with
@@ -59,10 +60,11 @@
 //! never has to stop reading. For a prefetch of 32 and messages of 500 kB, 20 MB is enough.
 //!
 //! **A paused server can mistake a client that is leaving for a dead one.** A client sends no
-//! heart-beats after DISCONNECT. If that frame is still in the inbox, the driver returns
-//! [`Activity::Ending`] with [`PeerSilent`](crate::CloseReason::PeerSilent), and stops taking work.
-//! Dropping the driver would lose the client's last requests, so resume events and handle them until
-//! `Closed`. The guide's [gateway](crate::guide::gateway) shows what to do if you cannot resume yet.
+//! heart-beats after DISCONNECT. During a pause that frame stays undecoded in the inbox, so the server
+//! still expects heart-beats. When they time out, the driver returns [`Activity::Ending`] with
+//! [`PeerSilent`](crate::CloseReason::PeerSilent), and stops taking work. Dropping the driver would
+//! lose the client's last requests, so resume events and handle them until `Closed`. The guide's
+//! [gateway](crate::guide::gateway) shows what to do if you cannot resume yet.
 
 mod link;
 mod schedule;

@@ -32,8 +32,9 @@ const NO_RECEIPTS: &str =
     "Spring's simple broker sends no receipts, so `Ok` does not show that a frame arrived.";
 const NO_QUEUES: &str = "Spring's simple broker stores nothing, and ignores acknowledgements, prefetch and transactions.";
 const SPRING_ORDER: &str = "Only if the Spring application preserves the order of frames.";
-const USUAL_PREFIX: &str = "For controllers, and for the usual broker prefixes such as `/topic` and \
-    `/queue`. With another broker prefix, set `application/octet-stream`.";
+const USUAL_PREFIX: &str = "This holds for destinations that a Spring controller handles, and for \
+    the usual broker prefixes such as `/topic` and `/queue`. With another broker prefix, set \
+    `application/octet-stream`.";
 const NOT_SCRIPTED: &str = "The scripted peer does not model this.";
 const NO_TEMP_QUEUES: &str = "There is no `/temp-queue/`. Set `Config::reply_queue`. Spring's \
     `@SendToUser` does not copy `correlation-id`, so it cannot answer `request`.";
@@ -56,8 +57,9 @@ const HIDES_REFUSAL: &str = "Over WebSocket, RabbitMQ can close the connection w
     ERROR. The client then [infers the refusal](#a-refused-subscription-over-websocket), and \
     `status` may not show it.";
 const KEEPS_UNTAKEN: &str = "The test broker requeues them when the session ends.";
-const DELIVERY_COUNT: &str = "A quorum queue's redelivered message may stay with the connection \
-    until that ends. That [depends on RabbitMQ's version](#rabbitmq-43).";
+const DELIVERY_COUNT: &str = "On a quorum queue, the client does not NACK [some redelivered \
+    messages](#rabbitmq-43), because they could reach the delivery limit. Other consumers get \
+    those only after the connection has ended.";
 const FAILED_NACK: &str = "A NACK in a transaction makes the commit fail.";
 const EARLY_ERROR: &str = "An ERROR of the Spring application names no frame, and can overtake the \
     receipts of its broker. Subscribe one at a time.";
