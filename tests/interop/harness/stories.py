@@ -4,7 +4,9 @@ from harness import place
 from harness.process import output_of
 
 BUILD_TIMEOUT = 900
-TIMEOUT = 600
+# This only detects a hang. The stories run one at a time and mostly wait, so they take about seven
+# minutes, and over ten while CI compiles and runs other tests on the same two cores.
+TIMEOUT = 1500
 TAIL = 3000
 
 
