@@ -93,7 +93,7 @@ async fn two_subscriptions_without_id(broker: &TestBroker) -> String {
     let subscribe = "SUBSCRIBE\ndestination:/topic/a\nreceipt:r\n\n\0";
     wire.request(subscribe).await;
     match &*reply_command(&mut wire, subscribe).await {
-        "RECEIPT" => "`auto-1`, `auto-2`".into(),
+        "RECEIPT" => "accepted, with the ids `auto-1` and `auto-2`".into(),
         other => format!("{other} for the second"),
     }
 }
