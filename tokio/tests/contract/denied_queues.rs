@@ -131,16 +131,18 @@ async fn subscribe_waits_while_the_only_member_of_a_quorum_queue_is_down() {
     client.send(&destination).header("x-queue-type", "quorum").body("job").await.unwrap();
     control_member("stop_server", &queue).await;
 
-    let outage = async {
-        // A denied `subscribe` fails after three sessions.
-        client.watch().wait_for(|state| state.sessions > 4).await.unwrap();
-        control_member("restart_server", &queue).await;
-    };
-    let first_job = async {
-        let subscribe = client.subscribe(&destination).header("x-queue-type", "quorum");
+    let subscriber = client.clone();
+    let first_job = tokio::spawn(async move {
+        let subscribe = subscriber.subscribe(&destination).header("x-queue-type", "quorum");
         subscribe.await.unwrap().next().await.unwrap()
-    };
-    let (job, ()) = timeout(Duration::from_secs(120), join(first_job, outage)).await.unwrap();
+    });
+    // A denied `subscribe` fails after three sessions.
+    let mut state = client.watch();
+    let retries = state.wait_for(|state| state.sessions > 4);
+    timeout(Duration::from_secs(60), retries).await.unwrap().unwrap();
+    // No deadline includes this, because rabbitmqctl can take minutes to start on a busy machine.
+    control_member("restart_server", &queue).await;
+    let job = timeout(Duration::from_secs(60), first_job).await.unwrap().unwrap();
     assert_eq!(job.body(), "job");
 }
 
