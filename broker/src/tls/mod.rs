@@ -25,9 +25,9 @@ pub struct Tls(Arc<ServerConfig>);
 impl Tls {
     /// Reads a certificate chain and its private key from the contents of PEM files.
     ///
-    /// The key is RSA (2048 to 4096 bits), ECDSA (P-256 or P-384) or Ed25519, in PKCS #8, PKCS #1 or
-    /// SEC 1 form. Other sections and text are skipped, so one file can be passed as both arguments.
-    /// The certificate that matches the key is sent first, wherever it is in the chain.
+    /// The key is RSA (2048, 3072 or 4096 bits), ECDSA (P-256 or P-384) or Ed25519, in PKCS #8,
+    /// PKCS #1 or SEC 1 form. Other sections and text are skipped, so one file can be passed as both
+    /// arguments. The certificate that matches the key is sent first, wherever it is in the chain.
     ///
     /// # Errors
     ///
