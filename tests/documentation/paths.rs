@@ -15,7 +15,7 @@ const PLACEHOLDERS: [&str; 2] = ["*", "COMMIT"];
 fn every_quoted_path_exists() {
     let sources = sources();
     let mut missing = Vec::new();
-    // The changelog names files that have moved since.
+    // The changelogs name files that have moved since.
     for page in files(&root(), "md").iter().filter(|page| !page.ends_with("CHANGELOG.md")) {
         for path in missing_paths(page, &read(page), &sources) {
             missing.push(format!("{}: {path}", page.display()));
