@@ -82,3 +82,28 @@ async fn stalled_subscriber_does_not_end_a_sender_with_a_short_timeout() {
         assert!(matches!(notice, Notice::Done), "{max_wait:?}: {notice:?}");
     }
 }
+
+/// The test replaces the delivery in a notice, as a backend that wraps [`Memory`] could.
+#[tokio::test(start_paused = true)]
+async fn message_is_rejected_only_if_its_destination_or_id_cannot_be_written() {
+    const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\n\n\0";
+    for (builder, is_delivered) in [
+        (Delivery::builder("/queue/a").header("note", "a\nb"), true),
+        (Delivery::builder("/queue/a\nb"), false),
+        (Delivery::builder(" a"), false),
+        (Delivery::builder("/queue/a").message_id("a\0b"), false),
+    ] {
+        let memory = Memory::new(MemoryLimits::default());
+        let mut reader = Connection::open(&memory, SUBSCRIBE).await;
+        let _sender = Connection::open(&memory, "SEND\ndestination:/queue/a\n\n\0").await;
+        let mut notice = reader.bridge.next_notice(Wanted::All).await;
+        if let Notice::Message { delivery, .. } = &mut notice {
+            *delivery = builder.build();
+        }
+        reader.bridge.act_on(&mut reader.server, notice);
+        assert_eq!(reader.turn().starts_with("MESSAGE"), is_delivered);
+        assert!(reader.bridge.is_open());
+        let queue = memory.queues(0, 1).unwrap().queues.remove(0);
+        assert_eq!((queue.ready, queue.unacknowledged), (0, usize::from(is_delivered)));
+    }
+}

@@ -42,6 +42,7 @@ mod large_transactions;
 mod load;
 mod logins;
 mod messages;
+mod mixed_versions;
 mod presets;
 mod pressure;
 mod process;
