@@ -188,3 +188,26 @@ async fn a_refused_subscribe_logs_the_explanation_of_the_server() {
     let log = warnings();
     assert!(["/queue/a", "inequivalent arg", "last_error"].iter().all(|part| log.contains(part)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn message_that_fits_no_subscription_is_reported_once_in_each_session() {
+    let message = |headers| format!("MESSAGE\nmessage-id:1\n{headers}\n\n\0");
+    let (config, mut peer) = Peer::attach(config());
+    let client = config.connect_in_background();
+    for _ in 0..2 {
+        let mut connection = peer.answer("CONNECTED\n\n\0").await;
+        let mut jobs = connection.confirm_subscribe(client.subscribe("/queue/a")).await;
+        warnings();
+        connection.write(&message("subscription:ended\ndestination:/queue/b")).await;
+        connection.write(&message("destination:/queue/a")).await;
+        jobs.next().await.unwrap();
+        assert_eq!(warnings(), "");
+
+        connection.write(&message("destination:/topic/\x1b").repeat(3)).await;
+        run_until_idle().await;
+        let log = warnings();
+        assert_eq!(log.matches("dropped a MESSAGE").count(), 1, "{log}");
+        assert!(log.contains(r#"destination="/topic/\u{1b}""#), "{log}");
+        tokio::join!(jobs.unsubscribe(), connection.confirm()).0.unwrap();
+    }
+}
