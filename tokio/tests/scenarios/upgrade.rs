@@ -8,6 +8,7 @@ use stomp_tokio::{Config, ConnectError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_tungstenite::accept_async;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 
 use crate::logs;
@@ -45,6 +46,35 @@ async fn answer_upgrade(peer: &mut Peer, pieces: &[impl AsRef<[u8]>]) -> DuplexS
         sleep(secs(1) / 100).await;
     }
     stream
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_line_of_a_list_header_counts() {
+    const VALID: &str = "Upgrade: websocket\r\nConnection: Upgrade";
+    const EXTENSIONS: &str = "Sec-WebSocket-Extensions:";
+    for (headers, is_valid) in [
+        (format!("Connection: keep-alive\r\n{VALID}"), true),
+        (format!("{VALID}\r\nConnection: keep-alive"), true),
+        (format!("Upgrade: TLS/1.3\r\n{VALID}"), true),
+        (format!("{VALID}\r\n{EXTENSIONS}"), true),
+        (format!("{VALID}\r\n{EXTENSIONS}\r\n{EXTENSIONS} permessage-deflate"), false),
+        ("Upgrade: websocket\r\nConnection: a\r\nConnection: b, upgrade".to_owned(), true),
+        ("Upgrade: websocket\r\nConnection: a\r\nConnection: b".to_owned(), false),
+    ] {
+        let (config, mut peer) = Peer::attach(plain());
+        let _client = config.connect_in_background();
+        let mut stream = peer.stream().await;
+        let mut buffer = [0; 4096];
+        let len = stream.read(&mut buffer).await.unwrap();
+        let request = String::from_utf8_lossy(&buffer[..len]);
+        let key = header(&request, "Sec-WebSocket-Key").unwrap().trim();
+        let accept = derive_accept_key(key.as_bytes());
+        let response =
+            format!("HTTP/1.1 101 OK\r\n{headers}\r\nSec-WebSocket-Accept: {accept}\r\n\r\n");
+        stream.write_all(response.as_bytes()).await.unwrap();
+        let sends_connect = stream.read(&mut buffer).await.unwrap() > 0;
+        assert_eq!(sends_connect, is_valid, "{headers}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
