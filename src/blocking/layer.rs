@@ -21,6 +21,9 @@ pub(super) trait Layer: Send {
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize>;
     fn flush(&mut self) -> io::Result<()>;
     fn close(&mut self) -> io::Result<()>;
+
+    /// Makes the socket under a stream fail with `WouldBlock` once it has read `len` more bytes.
+    fn limit_reads(&mut self, _len: Option<usize>) {}
 }
 
 /// The TCP socket without a stream on top.
@@ -78,8 +81,8 @@ impl<T> Wrapped<T> {
         open: impl FnOnce(Socket) -> io::Result<T>,
         close: fn(&mut T),
     ) -> io::Result<Self> {
-        let output = Arc::default();
-        let socket = || Socket { tcp: Arc::clone(tcp), output: Arc::clone(&output) };
+        let shared = Arc::default();
+        let socket = || Socket { tcp: Arc::clone(tcp), shared: Arc::clone(&shared) };
         Ok(Self { stream: open(socket())?, socket: socket(), close: Some(close) })
     }
 }
@@ -95,10 +98,10 @@ impl<T: Read + Write + Send> Layer for Wrapped<T> {
 
     fn flush(&mut self) -> io::Result<()> {
         let flushed = self.stream.flush();
-        let mut output = self.socket.send_buffered();
-        match output.error.take() {
+        let mut shared = self.socket.send_buffered();
+        match shared.error.take() {
             Some(error) => Err(error),
-            None if output.unsent.is_empty() => flushed,
+            None if shared.unsent.is_empty() => flushed,
             None => flushed.and(Err(ErrorKind::WouldBlock.into())),
         }
     }
@@ -110,6 +113,10 @@ impl<T: Read + Write + Send> Layer for Wrapped<T> {
         self.flush()?;
         self.socket.tcp.shutdown(Shutdown::Write)
     }
+
+    fn limit_reads(&mut self, len: Option<usize>) {
+        self.socket.lock().read_limit = len;
+    }
 }
 
 /// The TCP socket that [`Driver::with_stream`](super::Driver::with_stream) gives to a TLS library.
@@ -119,33 +126,40 @@ impl<T: Read + Write + Send> Layer for Wrapped<T> {
 /// write, which would deadlock two busy peers and hide a final ERROR frame.
 pub struct Socket {
     tcp: Arc<TcpStream>,
-    output: Arc<Mutex<Output>>,
+    shared: Arc<Mutex<Shared>>,
 }
 
 #[derive(Default)]
-struct Output {
+struct Shared {
     unsent: VecDeque<u8>,
+    /// The first write error.
     error: Option<io::Error>,
+    /// The bytes that remain of [`Layer::limit_reads`].
+    read_limit: Option<usize>,
 }
 
 impl Socket {
+    fn lock(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Writes buffered bytes until the socket would block, and returns what remains.
-    fn send_buffered(&self) -> MutexGuard<'_, Output> {
-        let mut output = self.output.lock().unwrap_or_else(PoisonError::into_inner);
-        while !output.unsent.is_empty() {
-            match (&*self.tcp).write(output.unsent.as_slices().0) {
+    fn send_buffered(&self) -> MutexGuard<'_, Shared> {
+        let mut shared = self.lock();
+        while !shared.unsent.is_empty() {
+            match (&*self.tcp).write(shared.unsent.as_slices().0) {
                 Ok(len @ 1..) => {
-                    output.unsent.drain(..len);
+                    shared.unsent.drain(..len);
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 result => {
-                    output.unsent.clear();
-                    output.error.get_or_insert(result.err().unwrap_or(ErrorKind::WriteZero.into()));
+                    shared.unsent.clear();
+                    shared.error.get_or_insert(result.err().unwrap_or(ErrorKind::WriteZero.into()));
                 }
             }
         }
-        output
+        shared
     }
 }
 
@@ -153,21 +167,27 @@ impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         // Write before reading, because in a TLS handshake the peer answers only after it has all
         // of our bytes.
-        drop(self.send_buffered());
-        (&*self.tcp).read(buffer)
+        if self.send_buffered().read_limit == Some(0) {
+            return Err(ErrorKind::WouldBlock.into());
+        }
+        let len = (&*self.tcp).read(buffer)?;
+        if let Some(limit) = &mut self.lock().read_limit {
+            *limit = limit.saturating_sub(len);
+        }
+        Ok(len)
     }
 }
 
 impl Write for Socket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut output = self.send_buffered();
-        let capacity = MAX_UNSENT_LEN - output.unsent.len();
+        let mut shared = self.send_buffered();
+        let capacity = MAX_UNSENT_LEN - shared.unsent.len();
         if capacity == 0 {
             return Err(ErrorKind::WouldBlock.into());
         }
         let bytes = bytes.get(..capacity).unwrap_or(bytes);
-        output.unsent.extend(bytes);
-        drop(output);
+        shared.unsent.extend(bytes);
+        drop(shared);
         drop(self.send_buffered());
         Ok(bytes.len())
     }

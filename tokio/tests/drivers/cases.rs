@@ -21,7 +21,7 @@ const SHORT: Duration = Duration::from_millis(5);
 const NEVER: Duration = Duration::from_secs(3600);
 
 /// No timeout expires, so a missed wake-up or half-close makes the test hang and fail.
-const LIMITS: Limits = Limits {
+pub(crate) const LIMITS: Limits = Limits {
     connect_timeout: NEVER,
     disconnect_timeout: NEVER,
     close_timeout: NEVER,
@@ -372,7 +372,7 @@ fn with_backlog<K: Kind>(count: usize, client_side: fn(&mut ClientDriver<'_, K>)
     );
 }
 
-fn connect([client, server]: [Fault; 2]) -> [End; 2] {
+pub(crate) fn connect([client, server]: [Fault; 2]) -> [End; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let near = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     let far = listener.accept().unwrap().0;

@@ -161,6 +161,15 @@ impl Kind for BlockingTls {
     type Instant = Instant;
 
     fn open<S: Session<Instant = Instant>>(session: S, end: End) -> impl AnyDriver<S> {
+        Self::driver(session, end)
+    }
+}
+
+impl BlockingTls {
+    pub(crate) fn driver<S: Session<Instant = Instant>>(
+        session: S,
+        end: End,
+    ) -> blocking::Driver<S> {
         let driver = if end.role == Role::Client {
             let name = "localhost".try_into().unwrap();
             let mut tls = ClientConnection::new(Arc::clone(&TLS.0), name).unwrap();

@@ -7,6 +7,7 @@ mod cases;
 mod faults;
 mod kinds;
 mod poll_methods;
+mod timed_wait;
 mod virtual_time;
 mod websocket;
 mod workload;

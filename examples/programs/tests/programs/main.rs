@@ -3,6 +3,7 @@
 mod broker;
 mod limits;
 
+mod batches;
 mod chat;
 mod client;
 mod codec;
