@@ -7,6 +7,7 @@ mod back_pressure;
 mod batching;
 mod connecting;
 mod errors;
+mod escaped_ids;
 mod flushing;
 mod forwarding;
 mod held_acks;
