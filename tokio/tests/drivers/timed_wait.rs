@@ -90,10 +90,7 @@ fn heart_beats_and_deadlines_continue_during_long_and_short_waits() {
                 thread::sleep(Duration::from_millis(1));
                 result = client.next_event_timeout(timeout);
             }
-            assert!(
-                matches!(result, Ok(Event::Closed(CloseReason::PeerSilent { .. }))),
-                "{result:?}"
-            );
+            assert!(matches!(result, Ok(Event::Closed(CloseReason::PeerSilent))), "{result:?}");
             read_frame(&mut far).unwrap();
             let mut beat = [0];
             far.read_exact(&mut beat).unwrap();
@@ -120,6 +117,19 @@ fn endless_input_without_an_event_does_not_prevent_the_timeout() {
             assert_times_out(&mut client);
         }
     });
+}
+
+/// Each read takes a millisecond, so the count of bytes shows how long the call continues.
+#[test]
+fn zero_timeout_stops_between_two_reads_of_a_flood() {
+    let (near, mut far) = sockets();
+    let open = |socket| Ok(Padded(socket));
+    let mut client = Driver::with_stream(client(), near, open, |_| {}).unwrap();
+    far.write_all(CONNECTED).unwrap();
+    assert!(matches!(client.next_event(), Some(Event::Connected(_))));
+    far.write_all(&vec![b'\n'; 48 << 10]).unwrap();
+    assert_eq!(client.next_event_timeout(Duration::ZERO), Err(Timeout));
+    assert!(client.session().stats().bytes_received < 32 << 10);
 }
 
 #[test]
