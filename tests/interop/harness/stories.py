@@ -21,6 +21,7 @@ def tell_stories(rabbit, is_quick):
     if is_quick:
         # These are slow and use no RabbitMQ: `cargo test` runs them in the same way.
         options += ["--skip", "pressure::", "--skip", "startup_check_times_out"]
+        options += ["--skip", "isolation::retries_and_transactions", "--skip", "isolation::workers_that_send"]
     return _test("stories", rabbit, build, options) or _test("heap", rabbit, build, ["--ignored"])
 
 
