@@ -59,7 +59,6 @@ def unpack(commit: str, is_newest: bool) -> Path:
         for test in (programs / "tests").rglob("*.rs"):
             _edit(test, 'env!("CARGO_BIN_EXE_stomp-broker")', _quoted(BROKER))
         _edit(tree / "Cargo.toml", '"broker", ', '"broker", "broker-programs", ')
-        _edit(tree / "tokio/Cargo.toml", 'path = "../broker"', f"path = {_quoted(ROOT / 'broker')}")
     # No suite needs aws-lc, which takes minutes to compile.
     _edit(tree / "tokio/Cargo.toml", '["testing", "tls", "websocket"]', '["testing", "tls-no-provider", "websocket"]')
     _edit(tree / "tokio/Cargo.toml", '["aws_lc_rs", "crypto"]', '["crypto", "ring"]')
@@ -69,6 +68,7 @@ def unpack(commit: str, is_newest: bool) -> Path:
         text = manifest.read_text()
         text = re.sub(r'(?<=stomp-proto = \{ path = )"[./]+"', lambda _: _quoted(ROOT), text)
         text = re.sub(r'(?<=stomp-tokio = \{ path = )"[./]+/tokio"', lambda _: _quoted(ROOT / "tokio"), text)
+        text = re.sub(r'(?<=stomp-broker = \{ path = )"[./]+/broker"', lambda _: _quoted(ROOT / "broker"), text)
         # Without distinct versions, cargo would reuse the artifacts of one release for another.
         text = re.sub(r'^version = ".*"', f'version = "0.0.0-g{tree.name}"', text, flags=re.M)
         if package in libraries:
