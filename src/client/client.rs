@@ -214,10 +214,59 @@ impl<I: Instant> Client<I> {
     ///
     /// The list is final after [`Event::Closed`]. It is not a list of what to resend: it excludes a
     /// request that an ERROR identified by `receipt-id`, the confirmed SENDs of a
-    /// [transaction](crate::guide::client#transactions) that failed, and any SEND with an
-    /// [`untracked_receipt`](super::SendRequest::untracked_receipt).
+    /// [transaction](crate::guide::client#transactions) that failed, any SEND with an
+    /// [`untracked_receipt`](super::SendRequest::untracked_receipt), and any request whose receipt
+    /// you have [forgotten](Client::forget_receipt).
     pub fn unconfirmed(&self) -> impl Iterator<Item = Unconfirmed> {
         self.receipts.unconfirmed(self.connection.outbox.written())
+    }
+
+    /// Stops waiting for a receipt. Returns `false` and changes nothing if the id is not pending,
+    /// or belongs to another session. Works in any state.
+    ///
+    /// Call it for each SEND of a [transaction](crate::guide::client#transactions) that you abort,
+    /// because RabbitMQ never sends their receipts.
+    ///
+    /// The receipt no longer counts towards
+    /// [`max_pending_receipts`](crate::Limits::max_pending_receipts), is not reported as
+    /// [overdue](Event::ReceiptOverdue), and leaves [`Client::unconfirmed`]. The request is not
+    /// cancelled, and the call proves nothing about it or any other request. A RECEIPT that still
+    /// arrives is an [`Event::UnknownReceipt`].
+    ///
+    /// **Do not use a forgotten id again**, because its late RECEIPT would confirm the wrong request.
+    ///
+    /// ```
+    /// # use core::time::Duration;
+    /// # use stomp_proto::client::SendRequest;
+    /// # use stomp_proto::{Client, ClientConfig};
+    /// # let mut client = Client::new(ClientConfig::new("/"), Duration::ZERO)?;
+    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    /// # client.poll_event(Duration::ZERO);
+    /// let transaction = client.begin()?;
+    /// let receipt = client.next_receipt();
+    /// client.send(&SendRequest::new("/queue/a").transaction(&transaction).receipt(receipt))?;
+    /// client.abort(transaction)?;
+    /// assert!(client.forget_receipt(receipt));
+    /// assert_eq!(client.unconfirmed().count(), 0);
+    /// # Ok::<(), Box<dyn core::error::Error>>(())
+    /// ```
+    pub fn forget_receipt(&mut self, receipt: ReceiptId) -> bool {
+        let Some(request) = self.receipts.forget(receipt) else { return false };
+        if let Some(deadlines) = &mut self.receipt_deadlines {
+            deadlines.remove(request.frame);
+        }
+        true
+    }
+
+    /// Returns `true` if a request would now fail with neither [`RequestError::NotConnected`] nor
+    /// [`RequestError::Ended`]. It can still fail for another reason, such as a full outbox.
+    ///
+    /// This is the case from [`Event::Connected`] until you call [`Client::disconnect`], a write
+    /// fails or the session ends. **Events can remain when it is `false`**, so keep polling until
+    /// [`Event::Closed`].
+    #[must_use]
+    pub fn is_connected(&self) -> bool {
+        self.ready().is_ok()
     }
 
     /// Returns `true` if the outbox is within [`max_outbox_len`](crate::Limits::max_outbox_len) and

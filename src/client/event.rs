@@ -35,14 +35,16 @@ pub enum Event {
     /// [`ClientConfig::receipt_timeout`](super::ClientConfig::receipt_timeout).
     ///
     /// The session continues. The request stays [unconfirmed](super::Client::unconfirmed), and its
-    /// receipt may still arrive.
+    /// receipt may still arrive. To stop waiting for it, call
+    /// [`Client::forget_receipt`](super::Client::forget_receipt).
     ReceiptOverdue(ReceiptId),
     /// The broker sent a RECEIPT whose `receipt-id` matches no pending request.
     ///
     /// This is the normal reply to [`untracked_receipt`](super::SendRequest::untracked_receipt),
     /// and to [`send_frame`](super::Client::send_frame) with a `receipt` that is not a
-    /// [`ReceiptId`]. Otherwise the receipt was not requested, is a duplicate, or arrived before
-    /// its request was completely written.
+    /// [`ReceiptId`]. Otherwise the receipt was not requested, was
+    /// [forgotten](super::Client::forget_receipt), is a duplicate, or arrived before its request
+    /// was completely written.
     UnknownReceipt(SharedStr),
     /// The session has ended. This is the last event, and further requests fail.
     ///

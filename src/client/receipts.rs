@@ -143,6 +143,14 @@ impl Receipts {
         self.remove_if(receipt_id, |request| request.frame.start < written)
     }
 
+    /// Removes a request without recording a reply.
+    pub(super) fn forget(&mut self, receipt: ReceiptId) -> Option<Pending> {
+        if receipt.owner != self.owner {
+            return None;
+        }
+        self.pending.remove_if(receipt.number, |_| true)
+    }
+
     #[inline]
     fn remove_if(
         &mut self,

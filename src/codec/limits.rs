@@ -66,6 +66,9 @@ pub struct Limits {
     /// The maximum total size in bytes of a server session's open transactions. Default: 16 MiB.
     pub max_transaction_len: usize,
     /// The maximum number of receipts that a client can wait for at once. Default: 65,536.
+    ///
+    /// A receipt that never arrives counts until the session ends, unless you call
+    /// [`Client::forget_receipt`](crate::Client::forget_receipt).
     pub max_pending_receipts: usize,
     /// How long to wait for the peer's CONNECT or CONNECTED. Receiving part of it does not extend
     /// the timeout. Default: 10 s.

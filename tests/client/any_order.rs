@@ -9,7 +9,7 @@ use stomp_test::client_app::ClientApp;
 const STEPS: &[(usize, &[&str])] = &[
     (24, &["poll"]),
     (12, &["write", "wait", "io", "send", "subscribe", "ack"]),
-    (6, &["unsubscribe", "begin", "commit", "MESSAGE", "RECEIPT"]),
+    (6, &["unsubscribe", "begin", "commit", "forget", "MESSAGE", "RECEIPT"]),
     (3, &["eof", "lost", "send_frame", "disconnect", "reconnect"]),
     // Input from the broker.
     (6, &["CONNECTED\nversion:1.2\nheart-beat:500,500\n\n\0"]),
@@ -22,6 +22,7 @@ const STEPS: &[(usize, &[&str])] = &[
 struct RandomApp {
     app: ClientApp,
     transactions: Vec<Transaction>,
+    receipts: Vec<ReceiptId>,
     written: String,
     is_lost: bool,
 }
@@ -49,6 +50,14 @@ impl RandomApp {
                 self.app.closed = None;
                 self.is_lost = false;
             }
+            "forget" if self.receipts.is_empty() => {}
+            "forget" => {
+                let forgotten = self.receipts[number % self.receipts.len()];
+                let (removed, kept): (Vec<_>, Vec<_>) =
+                    end.client.unconfirmed().partition(|request| request.receipt == forgotten);
+                assert_eq!(end.client.forget_receipt(forgotten), !removed.is_empty());
+                assert!(end.client.unconfirmed().eq(kept));
+            }
             "MESSAGE" => end.feed(message(&(number % 4).to_string(), "m")),
             "RECEIPT" => end.feed(receipt(&(number % 6).to_string())),
             "noise" => {
@@ -74,7 +83,13 @@ impl RandomApp {
             "send" => {
                 let receipt = Some(client.next_receipt()).filter(|_| number % 2 == 0);
                 let request = SendRequest::new("/q").body("x").with(receipt, SendRequest::receipt);
-                client.send(&request).is_ok()
+                self.receipts.extend(receipt);
+                let is_connected = client.is_connected();
+                let result = client.send(&request);
+                let is_refused =
+                    matches!(result, Err(RequestError::NotConnected | RequestError::Ended));
+                assert_eq!(is_connected, !is_refused);
+                result.is_ok()
             }
             "subscribe" => {
                 let mode = if number % 2 == 0 { AckMode::Client } else { AckMode::Auto };

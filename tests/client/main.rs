@@ -11,6 +11,7 @@ mod connected_body;
 mod connecting;
 mod disconnect_headers;
 mod foreign;
+mod forgotten_receipts;
 mod heart_beats;
 mod in_memory;
 mod leniencies;

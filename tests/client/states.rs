@@ -140,6 +140,7 @@ fn requests_are_accepted_only_when_connected() {
     ] {
         let Fixture { mut app, subscription, token, transaction, .. } = state.fixture();
         let client = &mut app.client;
+        assert_eq!(client.is_connected(), error.is_none());
         assert_eq!(client.send(&SendRequest::new("/q")).err(), error);
         assert_eq!(client.subscribe(&SubscribeRequest::new("/q")).err(), error);
         assert_eq!(client.unsubscribe(subscription).err(), error);
@@ -157,4 +158,14 @@ fn requests_are_accepted_only_when_connected() {
             frames.iter().filter_map(|frame| frame.lines().next()).eq(written.split_whitespace())
         );
     }
+}
+
+#[test]
+fn events_remain_after_a_failed_write_although_the_client_is_not_connected() {
+    let mut app = State::Connected.fixture().app;
+    app.feed(receipt("1"));
+    app.client.handle_write_failed();
+    assert!(!app.client.is_connected());
+    assert_eq!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Ended));
+    assert_eq!(app.receive_eof(), ["RECEIPT 1", "CLOSED Lost"]);
 }

@@ -131,14 +131,14 @@ fn transaction_that_exceeds_a_limit_is_not_committed() {
 
 #[test]
 fn receipts_that_never_follow_an_abort_delay_no_other_job() {
-    let limits = Limits { max_outbox_len: 200, ..Limits::CLIENT };
+    let limits = Limits { max_outbox_len: 200, max_pending_receipts: 4, ..Limits::CLIENT };
     let (mut client, mut splitter) = subscribed(config().limits(limits));
-    turn(&mut client, &mut splitter, &job("long", "a b c d e f")).unwrap_err();
-    assert!(written(&mut client).contains("ABORT"));
-    let aborted = client.unconfirmed().count();
+    for _ in 0..5 {
+        turn(&mut client, &mut splitter, &job("long", "a b c d e f")).unwrap_err();
+        assert!(written(&mut client).contains("ABORT"));
+    }
     turn(&mut client, &mut splitter, &job("a", "tea")).unwrap();
-    let receipts: String =
-        client.unconfirmed().skip(aborted).map(|it| receipt(it.receipt)).collect();
+    let receipts: String = client.unconfirmed().map(|it| receipt(it.receipt)).collect();
     assert_eq!(turn(&mut client, &mut splitter, &receipts).unwrap(), ACK);
 }
 

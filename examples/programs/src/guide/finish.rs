@@ -7,7 +7,8 @@ use stomp_proto::client::{Event, ReceiptId};
 /// The receipts to wait for before disconnecting.
 #[derive(Default)]
 struct Receipts {
-    /// Insert the receipt of each request. After ABORT, remove those of the transaction's SENDs.
+    /// Insert the receipt of each request. After ABORT, remove those of the transaction's SENDs,
+    /// and pass them to `Client::forget_receipt`.
     missing: BTreeSet<ReceiptId>,
     /// The receipts that have exceeded the `receipt_timeout`.
     overdue: BTreeSet<ReceiptId>,

@@ -54,8 +54,11 @@ fn send_words(
         let request = request.body(word.to_owned());
         let queued = client.send(&request.transaction(&transaction).receipt(receipt));
         if let Err(error) = queued {
-            // The outbox is full, for example. Rule 4: after ABORT, wait for none of the receipts.
+            // The outbox is full, for example. Rule 4: after ABORT, forget the receipts.
             client.abort(transaction).map_err(|refused| refused.error)?;
+            for receipt in receipts {
+                client.forget_receipt(receipt);
+            }
             return Err(error);
         }
         receipts.insert(receipt);

@@ -1,6 +1,6 @@
 //! Feeds any bytes to a client with a scripted application and an unreliable driver. The output is
-//! valid, each receipt is confirmed once or listed as unconfirmed, and `Closed` comes last. After a
-//! reconnect, the subscriptions continue and everything else is stale.
+//! valid, each receipt is confirmed once, forgotten or listed as unconfirmed, and `Closed` comes last.
+//! After a reconnect, the subscriptions continue and everything else is stale.
 
 mod requests;
 mod settings;
@@ -234,6 +234,7 @@ impl App {
         let client = &self.client;
         assert!(self.is_closed || client.rejected_bytes().is_empty());
         assert!(client.version().is_some() || client.heart_beat().outgoing.is_none());
+        assert!(!self.is_closed || !client.is_connected());
         let has_frames = client.stats().frames_received > 0;
         assert!(has_frames || !client.is_disconnect_confirmed());
     }

@@ -31,7 +31,12 @@ impl App {
                 let receipt = self.client.next_receipt();
                 let request =
                     SendRequest::new("/queue/b").header("a", "b:c").body("hi").receipt(receipt);
-                if self.client.send(&request).is_ok() {
+                let is_connected = self.client.is_connected();
+                let result = self.client.send(&request);
+                let is_refused =
+                    matches!(result, Err(RequestError::NotConnected | RequestError::Ended));
+                assert_eq!(is_connected, !is_refused);
+                if result.is_ok() {
                     self.pending.insert(receipt, due);
                 }
             }
@@ -60,6 +65,7 @@ impl App {
                 };
             }
             8 if choices.below(8) == 0 => self.disconnect(choices),
+            8 if choices.one_in(2) => self.forget_receipt(choices),
             9 => {
                 let id = choices.pick(&["r", "a:b", "01", "1"]);
                 let sent = self.client.send(&SendRequest::new("/queue/b").untracked_receipt(id));
@@ -114,6 +120,16 @@ impl App {
         assert_eq!(self.client.outbox().len() > before, result.is_ok());
         let used = number(self.client.next_receipt()) - last_number - 1;
         assert_eq!(used, u64::from(result.is_ok()));
+    }
+
+    /// Forgets a pending receipt or an unused one. An UNSUBSCRIBE stays repeatable, because its
+    /// outcome is still unknown.
+    fn forget_receipt(&mut self, choices: &mut Choices<'_>) {
+        let mut receipts: Vec<_> = self.pending.keys().copied().collect();
+        receipts.push(self.client.next_receipt());
+        let receipt = choices.pick(&receipts);
+        assert_eq!(self.client.forget_receipt(receipt), self.pending.remove(&receipt).is_some());
+        assert!(!self.client.forget_receipt(receipt));
     }
 
     fn make_rare_call(&mut self, choices: &mut Choices<'_>) {

@@ -32,6 +32,7 @@ const FAULTS: [Fault; 4] =
 on_every_broker!(without_a_fault_each_word_is_stored_once);
 on_every_broker!(job_that_meets_a_fault_stays_in_its_queue);
 on_every_broker!(job_that_meets_a_fault_is_completed_after_a_reconnect);
+on_every_broker!(aborted_transactions_do_not_use_up_the_receipts);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY"]
@@ -78,6 +79,33 @@ async fn job_that_meets_a_fault_is_completed_after_a_reconnect(broker: &Broker) 
         let (jobs, _) = run.count().await;
         assert!(!jobs.contains(&body_of(FAULTY)), "{fault:?}");
     }
+}
+
+/// Rule 4. Each aborted SEND fills the limit, and RabbitMQ confirms none of them.
+async fn aborted_transactions_do_not_use_up_the_receipts(broker: &Broker) {
+    let queue = broker.queue().await;
+    let limits = Limits { max_pending_receipts: 1, ..Limits::CLIENT };
+    let mut connection = Connection::open(broker, config().limits(limits));
+    let client = &mut connection.client;
+    for _ in 0..3 {
+        let transaction = client.begin().unwrap();
+        let receipt = client.next_receipt();
+        let request = SendRequest::new(&queue).body("aborted").receipt(receipt);
+        client.send(&request.transaction(&transaction)).unwrap();
+        client.abort(transaction).unwrap();
+        assert!(client.forget_receipt(receipt));
+    }
+    let receipt = client.next_receipt();
+    client.send(&SendRequest::new(&queue).body("kept").receipt(receipt)).unwrap();
+
+    let is_rabbitmq = matches!(broker.kind, Kind::RabbitMq | Kind::Quorum);
+    if !is_rabbitmq {
+        for late in ["1", "2", "3"] {
+            assert_eq!(connection.next_event(Some), Event::UnknownReceipt(late.into()));
+        }
+    }
+    assert_eq!(connection.next_event(Some), Event::Receipt(receipt));
+    assert_eq!(broker.drain(&queue).await, ["kept"]);
 }
 
 fn words_of(job: usize) -> impl Iterator<Item = String> {
