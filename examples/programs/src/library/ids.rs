@@ -7,13 +7,16 @@ use stomp_proto::client::{
     self, AckRequest, AckToken, BeginTransaction, EndTransaction, Event, ReceiptId, SendRequest,
     SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
 };
-use stomp_proto::{AckMode, CloseReason};
+use stomp_proto::{AckMode, CloseReason, Limits};
 use tokio::time::Instant;
 
 use super::error::Error;
 use super::messages::{Ack, Command, Message, Reply, Request};
 
 pub(super) type Client = stomp_proto::Client<Instant>;
+
+/// Once this many receipts of aborted SENDs are missing, the next ABORT discards their ids.
+const MAX_ABORTED_RECEIPTS: usize = Limits::CLIENT.max_pending_receipts;
 
 /// Identifies a message in an ACK or NACK on the connection that received it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +30,8 @@ pub(super) struct Ids {
     handles: HashMap<String, SubscriptionHandle>,
     subscriptions: HashMap<SubscriptionHandle, Subscription>,
     receipts: HashMap<ReceiptId, Receipt>,
+    /// The caller's ids for the receipts of aborted SENDs, by their `receipt-id`.
+    aborted: HashMap<String, String>,
     disconnect_receipt: Option<String>,
     transactions: HashMap<String, (Transaction, Uncommitted)>,
 }
@@ -154,6 +159,8 @@ impl Ids {
                 }
                 if is_positive {
                     self.commit(uncommitted);
+                } else {
+                    self.abort(client, uncommitted);
                 }
             }
             Command::Disconnect => client.disconnect(Instant::now())?,
@@ -183,6 +190,20 @@ impl Ids {
         }
     }
 
+    /// RabbitMQ never confirms an aborted SEND, so its receipt must not stay pending. Other brokers
+    /// do, and the caller may wait for that.
+    fn abort(&mut self, client: &mut Client, uncommitted: Uncommitted) {
+        if self.aborted.len() >= MAX_ABORTED_RECEIPTS {
+            self.aborted.clear();
+        }
+        for receipt in uncommitted.send_receipts {
+            client.forget_receipt(receipt);
+            if let Some(pending) = self.receipts.remove(&receipt) {
+                self.aborted.insert(receipt.to_string(), pending.id);
+            }
+        }
+    }
+
     fn token(&self, message: AckId) -> Option<&AckToken> {
         self.subscriptions.get(&message.subscription)?.tokens.get(&message.number)
     }
@@ -204,8 +225,9 @@ impl Ids {
         match event {
             Event::Message(message) => Some(Ok(Reply::Message(self.message(&message)))),
             Event::Receipt(receipt) => Some(Ok(Reply::Receipt(self.receipts.remove(&receipt)?.id))),
+            Event::UnknownReceipt(id) => Some(Ok(Reply::Receipt(self.aborted.remove(&*id)?))),
             Event::Closed(reason) => self.close(client, reason),
-            Event::Connected(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => None,
+            Event::Connected(_) | Event::ReceiptOverdue(_) => None,
         }
     }
 
@@ -224,6 +246,10 @@ impl Ids {
             CloseReason::Error { frame, receipt: Some(receipt) } => Some(Err(Error::Broker {
                 message: frame.header("message").unwrap_or_default().into_owned(),
                 receipt: ids.receipts.remove(&receipt).map(|refused| refused.id),
+            })),
+            CloseReason::Error { frame, receipt: None } => Some(Err(Error::Broker {
+                message: frame.header("message").unwrap_or_default().into_owned(),
+                receipt: frame.header("receipt-id").and_then(|id| ids.aborted.remove(&*id)),
             })),
             reason => Some(Err(reason.into())),
         }
