@@ -7,7 +7,7 @@ use stomp_proto::server::{Delivery, SendFrame};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// A message's queue and number. The number is unique across queues, and is its `message-id`.
+/// A message's queue and number. The number is unique across queues, and is its `store-id` header.
 pub type Key = (String, u64);
 
 /// Queues of messages. As with a database, a call takes effect before its answer arrives.
@@ -51,7 +51,9 @@ impl Store {
                 rows.last_number += 1;
                 let id = rows.last_number.to_string();
                 let key = (frame.destination().into_owned(), rows.last_number);
-                rows.ready.insert(key, Delivery::relay(frame).message_id(&id).build());
+                // As a `message-id`, the number would let a late ACK settle a redelivery.
+                // `set_header` replaces a sender's header, so that nobody can forge the number.
+                rows.ready.insert(key, Delivery::relay(frame).set_header("store-id", &id).build());
             }
             for key in remove {
                 rows.taken.remove(key);

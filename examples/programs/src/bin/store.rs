@@ -46,9 +46,7 @@ async fn main() -> std::io::Result<()> {
 
 pub(crate) async fn serve(transport: impl Transport, store: Store) {
     let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
-    // With a random prefix, the `ack` id of an earlier session cannot settle a message of this one.
-    // That protects only STOMP 1.2. An older ACK names the `message-id`, which the store keeps when it
-    // redelivers, so in `client` mode a late one also removes the messages delivered before that one.
+    // With a random prefix, an ACK from an earlier session cannot settle a message of this one.
     let config = config.message_id_prefix(format!("{:016x}-", RandomState::new().hash_one(())));
     let mut driver = Driver::with_transport(Server::new(config, Instant::now()), transport);
     let (changes, change_receiver) = unbounded_channel();

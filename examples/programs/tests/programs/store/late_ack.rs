@@ -1,4 +1,4 @@
-//! A cumulative ACK from an earlier connection, with the store's ids and with generated ones.
+//! A cumulative ACK from an earlier connection, with chosen ids and with generated ones.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use stomp_proto::{Server, ServerConfig, Version};
 
 use crate::gateway::header;
 
-/// The store's comment and the docs of `message_id_prefix` describe these results.
+/// The docs of `message_id_prefix` describe these results.
 #[test]
 fn late_ack_settles_other_jobs_only_if_it_names_a_message_id_that_was_kept() {
     for (version, id_header, name) in [

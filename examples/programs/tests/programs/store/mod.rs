@@ -232,6 +232,47 @@ async fn ack_of_an_earlier_session_removes_no_message() {
     assert_eq!(drain(&store).await, [0]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn cumulative_ack_removes_messages_only_in_its_own_session_in_every_version() {
+    for (version, ack_header) in [("1.0", "message-id"), ("1.1", "message-id"), ("1.2", "id")] {
+        for is_late in [true, false] {
+            let store = filled(5, DELAY).await;
+            let receive_all = async || {
+                let (near, far) = duplex(2048);
+                serve(far, &store);
+                let mut client = Connection::bytes(near);
+                client.exchange(&format!("CONNECT\naccept-version:{version}\nhost:h\n\n\0")).await;
+                client.output.write_frame(&subscribe("client")).await;
+                let messages = read_all(&mut client).await;
+                assert_eq!(numbers(&messages), [0, 1, 2, 3, 4]);
+                (client, messages)
+            };
+            let (_, old) = receive_all().await;
+            sleep(LONG_PAUSE).await;
+            let (mut client, new) = receive_all().await;
+            let id = header(if is_late { &old[3] } else { &new[3] }, "message-id").unwrap();
+            let ack = format!("ACK\nsubscription:0\n{ack_header}:{id}\nreceipt:r\n\n\0");
+            assert_eq!(client.exchange(&ack).await, receipt("r"));
+            drop(client);
+            let left: &[usize] = if is_late { &[0, 1, 2, 3, 4] } else { &[4] };
+            assert_eq!(drain(&store).await, left, "{version}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn store_id_survives_a_redelivery_and_cannot_be_forged() {
+    let store = Store::new(1, DELAY);
+    let (mut client, _) = connect(&store, 0).await;
+    client.output.write_frame(&subscribe("client-individual")).await;
+    let first = client.exchange(&send(0, "store-id:7\nstore-id:8\n")).await;
+    let second = client.exchange(&settle("NACK", &first, "")).await;
+    for message in [first, second] {
+        let ids: Vec<_> = message.lines().filter(|line| line.starts_with("store-id")).collect();
+        assert_eq!(ids, ["store-id:1"]);
+    }
+}
+
 #[tokio::test]
 async fn ids_differ_after_a_restart_and_have_the_same_length() {
     let first_id = async || {
