@@ -114,6 +114,9 @@ impl<I: Instant, T> Server<I, T> {
     /// in every STOMP version, and [`Event::Closed`](super::Event::Closed) reports
     /// [`CloseReason::Failed`] with the `message`.
     ///
+    /// **Requests that have arrived but were not polled yet are discarded.** So do not call this
+    /// because [`deliver`](Self::deliver) failed with [`RequestError::Ended`].
+    ///
     /// Does nothing if the session has ended or the responder belongs to another session.
     pub fn fail(&mut self, responder: impl Into<Option<Responder>>, response: &ErrorResponse) {
         let responder = responder.into();
@@ -186,7 +189,8 @@ impl<I: Instant, T> Server<I, T> {
     /// Every error contains `value`.
     ///
     /// * [`RequestError::NotConnected`]: the client has not been accepted yet.
-    /// * [`RequestError::Ended`]: the session has ended, or is about to.
+    /// * [`RequestError::Ended`]: the session has ended, or is about to. Keep polling events until
+    ///   `Closed`. Do not call [`fail`](Self::fail), which would discard the client's last requests.
     /// * [`RequestError::Full`]: the outbox is full, or too many messages are unacknowledged.
     /// * [`UsageError::UnknownSubscription`]: the subscription has ended or is not confirmed yet.
     /// * [`UsageError::Stale`]: the subscription belongs to another session.

@@ -224,3 +224,18 @@ fn write_failure_after_eof_keeps_the_close_reason() {
         assert_eq!(broker.events(), [format!("CLOSED {reason} []")]);
     }
 }
+
+#[test]
+fn requests_outlast_a_refused_delivery_but_not_fail() {
+    for calls_fail in [false, true] {
+        let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["auto"]);
+        broker.feed(SEND.repeat(2));
+        broker.server.handle_write_failed();
+        assert_eq!(broker.cannot_deliver(0, &plain()), RequestError::Ended);
+        if calls_fail {
+            broker.server.fail(None::<Responder>, &ErrorResponse::new("cannot deliver"));
+        }
+        let sends = broker.events().iter().filter(|event| event.starts_with("SEND")).count();
+        assert_eq!(sends, if calls_fail { 0 } else { 2 });
+    }
+}
