@@ -93,7 +93,12 @@ impl Reporter {
         // After an ERROR, a broken pipe is its effect and not the cause.
         let io = if *reason == CloseReason::Lost { io } else { None };
         let failure = Failure::Session { address, reason: reason.clone(), io: io.map(Arc::new) };
-        info!(%failure, "session ended");
+        // The client reconnects, so the log may be the only sign of what the broker objected to.
+        if matches!(reason, CloseReason::Error { .. }) {
+            warn!(%failure, "session ended");
+        } else {
+            info!(%failure, "session ended");
+        }
         self.state.send_modify(|state| {
             state.status = Status::Connecting;
             state.since = Instant::now();

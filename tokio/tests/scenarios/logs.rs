@@ -190,6 +190,22 @@ async fn a_refused_subscribe_logs_the_explanation_of_the_server() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn end_of_a_session_is_a_warning_only_after_an_error() {
+    warnings();
+    let (_client, mut peer, connection) = start(config()).await;
+    drop(connection);
+    let mut connection = peer.accept().await;
+    run_until_idle().await;
+    assert_eq!(warnings(), "");
+
+    connection.write("ERROR\nmessage:acknowledgement timed out\n\n\0").await;
+    run_until_idle().await;
+    let log = warnings();
+    assert_eq!(log.matches("session ended").count(), 1, "{log}");
+    assert!(log.contains("acknowledgement timed out"), "{log}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn message_that_fits_no_subscription_is_reported_once_in_each_session() {
     let message = |headers| format!("MESSAGE\nmessage-id:1\n{headers}\n\n\0");
     let (config, mut peer) = Peer::attach(config());
