@@ -112,6 +112,9 @@ impl<'a> SendRequest<'a> {
     /// `message-id`, `subscription` and `ack`. Others can make a broker
     /// [refuse or discard the copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes).
     ///
+    /// Malformed header lines are dropped, so a later line with the same name becomes the first. If
+    /// the receiver trusts a header, check [`Frame::malformed_headers`] before you forward a MESSAGE.
+    ///
     /// A message keeps its type on ActiveMQ Classic: `content-length` is written if the frame had it,
     /// even for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
     ///
@@ -339,7 +342,7 @@ impl<'a> SubscribeRequest<'a> {
     /// as [`SubscribeFrame::as_frame`](crate::server::SubscribeFrame::as_frame).
     ///
     /// `id` and `receipt` belong to the frame's own session and are omitted. An unknown ack mode is
-    /// treated as `auto`.
+    /// treated as `auto`. Malformed header lines are dropped, as by [`SendRequest::relay`].
     pub fn relay(frame: &'a Frame) -> Self {
         let ack_mode = frame.header(name::ACK).and_then(|mode| AckMode::parse(&mode));
         Self {
@@ -354,6 +357,9 @@ impl<'a> SubscribeRequest<'a> {
     ///
     /// Do not reuse an id with a different ack mode in the same session. A late message would follow
     /// the new mode, and lack a token or have its ACK rejected.
+    ///
+    /// Use [no backslash](crate::guide::pitfalls#a-backslash-ends-the-session-or-changes-a-value) in an
+    /// id, because RabbitMQ's messages then cannot be acknowledged.
     pub fn id(mut self, id: &'a str) -> Self {
         self.id = Some(id);
         self

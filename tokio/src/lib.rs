@@ -1,6 +1,7 @@
 // The first definition of a link counts, so these replace the README's links to the guide. The
 // module `testing` needs a feature, so its link is the published address.
 //! [servers' pitfalls]: crate::guide::pitfalls
+//! [a-slow-job-runs-again-and-again]: crate::guide::pitfalls#a-slow-job-runs-again-and-again
 //! [guide-page]: crate::guide
 //! [introduction-page]: stomp_proto::guide
 //! [pitfalls-page]: crate::guide::pitfalls

@@ -86,6 +86,8 @@ impl<'a> Subscribe<'a> {
     /// id, so two applications with the same id each get half of the messages.
     ///
     /// Do not reuse an id on a quorum queue: with `prefetch(1)`, RabbitMQ 4.2 can stop delivering.
+    /// Use [no backslash](crate::guide::pitfalls#a-backslash-ends-the-session-or-changes-a-value) in an
+    /// id, because RabbitMQ's messages then cannot be acknowledged.
     ///
     /// If an ended subscription had set the same id, SUBSCRIBE and all later calls wait for the
     /// receipt of its UNSUBSCRIBE. Without [receipts](Self::receipt), or if the client had generated
@@ -102,6 +104,9 @@ impl<'a> Subscribe<'a> {
     /// By default the broker decides. RabbitMQ reuses the last limit that you have set on this
     /// connection, and otherwise sends the whole queue. A worker that acknowledges only every
     /// hundredth message needs at least 100.
+    ///
+    /// Use 1 for slow jobs. Time in the client's buffer counts towards RabbitMQ's consumer timeout,
+    /// after which [jobs run again](crate::guide::pitfalls#a-slow-job-runs-again-and-again).
     ///
     /// Unless you set the [`capacity`](Self::capacity), the client buffers this many messages of any
     /// size, and the subscription cannot overflow while the broker respects the limit.
