@@ -10,7 +10,8 @@ use uuid::Uuid;
 pub(crate) fn queue(unnamed: Unnamed<'_>) -> String {
     match unnamed {
         Unnamed::Subscription => format!("stomp-subscription-{}", unguessable()),
-        // Quoting keeps the name unambiguous when a part contains a dash.
+        // Quoting keeps the name unambiguous when a part contains a dash. RabbitMQ stores the
+        // backlog under this name, so the format and its escapes must never change.
         Unnamed::Durable { exchange, key, id } => {
             format!("stomp-durable-{exchange:?}-{key:?}-{id:?}")
         }
@@ -56,5 +57,29 @@ mod tests {
         assert_ne!(queue(Unnamed::Subscription), queue(Unnamed::Subscription));
         assert_ne!(queue(Unnamed::TempQueue("a")), queue(Unnamed::TempQueue("a")));
         assert_ne!(session(), session());
+    }
+
+    /// If a name changes, an upgrade leaves that subscription's backlog in the old queue.
+    #[test]
+    fn durable_names_keep_their_stored_spelling() {
+        let durable = |exchange, key, id| queue(Unnamed::Durable { exchange, key, id });
+        let cases = [
+            ("", r#""""#),
+            ("news.*-#", r##""news.*-#""##),
+            ("say \"hi\"", r#""say \"hi\"""#),
+            ("CORP\\bob", r#""CORP\\bob""#),
+            ("o'brien", r#""o'brien""#),
+            ("Zürich café", r#""Zürich café""#),
+            ("注文", r#""注文""#),
+            // A combining accent, a zero-width space and control characters.
+            ("cafe\u{301}", r#""cafe\u{301}""#),
+            ("a\u{200b}b", r#""a\u{200b}b""#),
+            ("a\t\r\n\u{7f}b", r#""a\t\r\n\u{7f}b""#),
+        ];
+        for (part, stored) in cases {
+            assert_eq!(durable(part, "k", "i"), format!(r#"stomp-durable-{stored}-"k"-"i""#));
+            assert_eq!(durable("e", part, "i"), format!(r#"stomp-durable-"e"-{stored}-"i""#));
+            assert_eq!(durable("e", "k", part), format!(r#"stomp-durable-"e"-"k"-{stored}"#));
+        }
     }
 }
