@@ -8,8 +8,9 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The maximum number of bytes that a [`Socket`] buffers. This is well above what one TLS write
-/// produces.
+/// The maximum number of bytes that a [`Socket`] buffers. This is well above what one write of
+/// rustls produces. Apple's Secure Transport can exceed it, because it encrypts a whole write at
+/// once. It queues what the socket refuses, and its `flush` does not empty that queue.
 const MAX_UNSENT_LEN: usize = 256 << 10;
 
 /// Small chunks are copied into one write of up to this many bytes.

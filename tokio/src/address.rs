@@ -22,14 +22,14 @@ use crate::credentials::Credentials;
 /// `%3F`, or pass them unescaped to [`Config::login`](crate::Config::login) and
 /// [`Config::passcode`](crate::Config::passcode).
 ///
-/// The path segments `.` and `..` are resolved, so set a virtual host that has one with
-/// [`Address::with_virtual_host`]. In a WebSocket handshake, an interim response such as HTTP 103
-/// counts as a refusal.
-///
 /// A URL that evidently lacks these escapes is refused, such as `stomp://u:p@ss/w@broker:61613`. Without the
 /// port, that URL has the same form as `stomp://u:p@broker/team@prod`, and is read like it, as RFC 3986
 /// requires. Likewise `ws://u:12/a?b=c@broker` has the form of `ws://broker:80/ws?user=me@mail`.
 /// [`Address::parse_strict`] refuses all of these: use it for URLs from users or configuration files.
+///
+/// The path segments `.` and `..` are resolved, so set a virtual host that has one with
+/// [`Address::with_virtual_host`]. In a WebSocket handshake, an interim response such as HTTP 103
+/// counts as a refusal.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Address {
     pub(crate) host: String,
