@@ -79,10 +79,12 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> Connection<T> {
         let client = Client::new(config, Instant::now()).map_err(|_| Error::Invalid)?;
         let mut driver = Driver::new(client, socket);
         // The first event is `Connected` or `Closed`.
-        if let Some(Event::Closed(reason)) = driver.next_event().await {
-            return Err(reason.into());
-        }
-        let state = Mutex::new(State::new(driver));
+        let connected = match driver.next_event().await {
+            Some(Event::Connected(connected)) => connected,
+            Some(Event::Closed(reason)) => return Err(reason.into()),
+            _ => return Err(Error::Closed),
+        };
+        let state = Mutex::new(State::new(driver, &connected));
         let shared = Arc::new(Shared { state, wakers: Arc::default() });
         let background = tokio::spawn(keep_alive(shared.clone()));
         Ok(Self { shared, background })

@@ -4,19 +4,16 @@ use std::collections::{BTreeMap, HashMap};
 use std::mem;
 
 use stomp_proto::client::{
-    self, AckRequest, AckToken, BeginTransaction, EndTransaction, Event, ReceiptId, SendRequest,
-    SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
+    self, AckRequest, AckToken, BeginTransaction, Connected, EndTransaction, Event, ReceiptId,
+    SendRequest, SubscribeRequest, SubscriptionHandle, Transaction, UnsubscribeRequest,
 };
-use stomp_proto::{AckMode, CloseReason, Limits};
+use stomp_proto::{AckMode, CloseReason};
 use tokio::time::Instant;
 
 use super::error::Error;
 use super::messages::{Ack, Command, Message, Reply, Request};
 
 pub(super) type Client = stomp_proto::Client<Instant>;
-
-/// Once this many receipts of aborted SENDs are missing, the next ABORT discards their ids.
-const MAX_ABORTED_RECEIPTS: usize = Limits::CLIENT.max_pending_receipts;
 
 /// Identifies a message in an ACK or NACK on the connection that received it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,10 +27,9 @@ pub(super) struct Ids {
     handles: HashMap<String, SubscriptionHandle>,
     subscriptions: HashMap<SubscriptionHandle, Subscription>,
     receipts: HashMap<ReceiptId, Receipt>,
-    /// The caller's ids for the receipts of aborted SENDs, by their `receipt-id`.
-    aborted: HashMap<String, String>,
     disconnect_receipt: Option<String>,
     transactions: HashMap<String, (Transaction, Uncommitted)>,
+    is_rabbitmq: bool,
 }
 
 struct Receipt {
@@ -59,6 +55,11 @@ struct Subscription {
 
 // From the caller to the session.
 impl Ids {
+    pub(super) fn new(connected: &Connected) -> Self {
+        let is_rabbitmq = connected.server().is_some_and(|server| server.starts_with("RabbitMQ"));
+        Self { is_rabbitmq, ..Self::default() }
+    }
+
     /// Queues a request. After an error, the tables and the session are unchanged.
     pub(super) fn queue(&mut self, client: &mut Client, request: Request) -> Result<(), Error> {
         let Some(id) = request.receipt else {
@@ -159,8 +160,12 @@ impl Ids {
                 }
                 if is_positive {
                     self.commit(uncommitted);
-                } else {
-                    self.abort(client, uncommitted);
+                } else if self.is_rabbitmq {
+                    // It never sends these receipts. Other brokers do, and the caller may wait for them.
+                    for receipt in uncommitted.send_receipts {
+                        client.forget_receipt(receipt);
+                        self.receipts.remove(&receipt);
+                    }
                 }
             }
             Command::Disconnect => client.disconnect(Instant::now())?,
@@ -190,20 +195,6 @@ impl Ids {
         }
     }
 
-    /// RabbitMQ never confirms an aborted SEND, so its receipt must not stay pending. Other brokers
-    /// do, and the caller may wait for that.
-    fn abort(&mut self, client: &mut Client, uncommitted: Uncommitted) {
-        if self.aborted.len() >= MAX_ABORTED_RECEIPTS {
-            self.aborted.clear();
-        }
-        for receipt in uncommitted.send_receipts {
-            client.forget_receipt(receipt);
-            if let Some(pending) = self.receipts.remove(&receipt) {
-                self.aborted.insert(receipt.to_string(), pending.id);
-            }
-        }
-    }
-
     fn token(&self, message: AckId) -> Option<&AckToken> {
         self.subscriptions.get(&message.subscription)?.tokens.get(&message.number)
     }
@@ -225,9 +216,8 @@ impl Ids {
         match event {
             Event::Message(message) => Some(Ok(Reply::Message(self.message(&message)))),
             Event::Receipt(receipt) => Some(Ok(Reply::Receipt(self.receipts.remove(&receipt)?.id))),
-            Event::UnknownReceipt(id) => Some(Ok(Reply::Receipt(self.aborted.remove(&*id)?))),
             Event::Closed(reason) => self.close(client, reason),
-            Event::Connected(_) | Event::ReceiptOverdue(_) => None,
+            Event::Connected(_) | Event::ReceiptOverdue(_) | Event::UnknownReceipt(_) => None,
         }
     }
 
@@ -246,10 +236,6 @@ impl Ids {
             CloseReason::Error { frame, receipt: Some(receipt) } => Some(Err(Error::Broker {
                 message: frame.header("message").unwrap_or_default().into_owned(),
                 receipt: ids.receipts.remove(&receipt).map(|refused| refused.id),
-            })),
-            CloseReason::Error { frame, receipt: None } => Some(Err(Error::Broker {
-                message: frame.header("message").unwrap_or_default().into_owned(),
-                receipt: frame.header("receipt-id").and_then(|id| ids.aborted.remove(&*id)),
             })),
             reason => Some(Err(reason.into())),
         }

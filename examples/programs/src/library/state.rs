@@ -5,7 +5,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use stomp_proto::Limits;
-use stomp_proto::client::Event;
+use stomp_proto::client::{Connected, Event};
 use stomp_tokio::Driver;
 use stomp_tokio::transport::ByteStream;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -48,10 +48,10 @@ pub(super) struct State<T> {
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> State<T> {
-    pub(super) fn new(driver: Driver<Client, ByteStream<T>>) -> Self {
+    pub(super) fn new(driver: Driver<Client, ByteStream<T>>, connected: &Connected) -> Self {
         Self {
             driver,
-            ids: Ids::default(),
+            ids: Ids::new(connected),
             backlog: Backlog::default(),
             is_closed: false,
             next_message: None,

@@ -214,40 +214,28 @@ async fn ack_id_of_an_earlier_connection_is_unknown() {
     assert_eq!(connection.send(ack(old, None).into()).await, Err(Error::UnknownId));
 }
 
-/// Sends `count` messages in a transaction, with the receipts "sent-0" and so on, and aborts it.
-async fn send_and_abort(connection: &mut Connection<DuplexStream>, count: usize) {
-    connection.feed(Command::Begin { transaction: "t".into() }.into()).await.unwrap();
-    for number in 0..count {
-        connection.feed(send("", Some("t")).with_receipt(&format!("sent-{number}"))).await.unwrap();
-    }
-    connection.send(Command::Abort { transaction: "t".into() }.into()).await.unwrap();
-}
-
-/// The broker confirms no aborted SEND in time, like RabbitMQ. There are more than the limit of 65,536.
+/// Neither broker confirms an aborted SEND here. There are more of them than the limit of 65,536.
 #[tokio::test(start_paused = true)]
-async fn receipts_of_aborted_sends_use_up_no_limit_and_their_table_is_bounded() {
-    let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
-    let requests = async {
-        for _ in 0..67 {
-            send_and_abort(&mut connection, 1000).await;
+async fn receipts_of_aborted_sends_are_forgotten_only_on_rabbitmq() {
+    for (server, expected) in [("RabbitMQ/4.2.5", Ok(())), ("ActiveMQ/5.17.2", Err(Error::Busy))] {
+        let (near, mut far) = tokio::io::duplex(1 << 16);
+        let connected = format!("CONNECTED\nversion:1.2\nserver:{server}\n\n\0");
+        far.write_all(connected.as_bytes()).await.unwrap();
+        let mut connection = Connection::open(near, OPTIONS).await.unwrap();
+        let requests = async {
+            for _ in 0..66 {
+                connection.feed(Command::Begin { transaction: "t".into() }.into()).await?;
+                for _ in 0..1000 {
+                    connection.feed(send("", Some("t")).with_receipt("sent")).await?;
+                }
+                connection.send(Command::Abort { transaction: "t".into() }.into()).await?;
+            }
+            Ok(())
+        };
+        let mut discarded = tokio::io::sink();
+        tokio::select! {
+            result = expect_wake(requests) => assert_eq!(result, expected, "{server}"),
+            result = tokio::io::copy(&mut far, &mut discarded) => panic!("{result:?}"),
         }
-    };
-    let mut discarded = tokio::io::sink();
-    tokio::select! {
-        () = expect_wake(requests) => {}
-        result = tokio::io::copy(&mut broker.0, &mut discarded) => panic!("{result:?}"),
     }
-    broker.write("RECEIPT\nreceipt-id:1\n\n\0RECEIPT\nreceipt-id:67000\n\n\0").await;
-    assert_eq!(expect_wake(connection.next()).await, Some(Ok(Reply::Receipt("sent-999".into()))));
-}
-
-#[tokio::test(start_paused = true)]
-async fn late_answer_to_an_aborted_send_has_the_callers_id() {
-    let (mut connection, mut broker) = connect(Version::V1_2, "0,0").await;
-    send_and_abort(&mut connection, 2).await;
-    send_and_abort(&mut connection, 1).await;
-    broker.write("RECEIPT\nreceipt-id:1\n\n\0ERROR\nreceipt-id:2\nmessage:no\n\n\0").await;
-    let error = Error::Broker { message: "no".into(), receipt: Some("sent-1".into()) };
-    let replies: Vec<_> = expect_wake(connection.collect()).await;
-    assert_eq!(replies, [Ok(Reply::Receipt("sent-0".into())), Err(error)]);
 }
