@@ -231,9 +231,11 @@ impl<I: Instant> Client<I> {
     /// [`max_pending_receipts`](crate::Limits::max_pending_receipts), is not reported as
     /// [overdue](Event::ReceiptOverdue), and leaves [`Client::unconfirmed`]. The request is not
     /// cancelled, and the call proves nothing about it or any other request. A RECEIPT that still
-    /// arrives is an [`Event::UnknownReceipt`].
+    /// arrives is an [`Event::UnknownReceipt`], and an ERROR that names it ends the session with
+    /// `receipt: None`.
     ///
     /// **Do not use a forgotten id again**, because its late RECEIPT would confirm the wrong request.
+    /// The client does not detect that.
     ///
     /// ```
     /// # use core::time::Duration;
@@ -246,7 +248,7 @@ impl<I: Instant> Client<I> {
     /// let receipt = client.next_receipt();
     /// client.send(&SendRequest::new("/queue/a").transaction(&transaction).receipt(receipt))?;
     /// client.abort(transaction)?;
-    /// assert!(client.forget_receipt(receipt));
+    /// client.forget_receipt(receipt);
     /// assert_eq!(client.unconfirmed().count(), 0);
     /// # Ok::<(), Box<dyn core::error::Error>>(())
     /// ```
@@ -264,6 +266,9 @@ impl<I: Instant> Client<I> {
     /// This is the case from [`Event::Connected`] until you call [`Client::disconnect`], a write
     /// fails or the session ends. **Events can remain when it is `false`**, so keep polling until
     /// [`Event::Closed`].
+    ///
+    /// It describes the session and not the socket, so it stays `true` if you drop the connection
+    /// yourself, for example with a driver's `into_session`.
     #[must_use]
     pub fn is_connected(&self) -> bool {
         self.ready().is_ok()

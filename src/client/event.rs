@@ -35,8 +35,8 @@ pub enum Event {
     /// [`ClientConfig::receipt_timeout`](super::ClientConfig::receipt_timeout).
     ///
     /// The session continues. The request stays [unconfirmed](super::Client::unconfirmed), and its
-    /// receipt may still arrive. To stop waiting for it, call
-    /// [`Client::forget_receipt`](super::Client::forget_receipt).
+    /// receipt may still arrive: RabbitMQ confirms the SENDs of a transaction only after COMMIT. If
+    /// you no longer need the outcome, call [`Client::forget_receipt`](super::Client::forget_receipt).
     ReceiptOverdue(ReceiptId),
     /// The broker sent a RECEIPT whose `receipt-id` matches no pending request.
     ///
