@@ -280,7 +280,7 @@ impl<I: Instant> Client<I> {
     /// has bytes to write.
     ///
     /// Negotiated heart-beats are sent automatically. This method is for brokers and proxies that
-    /// close idle connections, as Artemis does after 60 seconds. It also prevents
+    /// close idle connections, as Artemis does after 60 seconds. It can also prevent
     /// [ActiveMQ's pause after a receipt](crate::guide::pitfalls#a-message-after-a-receipt-is-40-ms-late).
     ///
     /// # Errors

@@ -159,7 +159,8 @@ impl Client {
     }
 
     /// Returns a builder for a message that expects a reply. Await the builder to send it and
-    /// receive the reply.
+    /// receive the reply. On a default ActiveMQ Classic, the reply
+    /// [takes 40 ms longer](crate::guide::pitfalls#a-message-after-a-receipt-is-40-ms-late).
     ///
     /// ```no_run
     /// # async fn ask(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {

@@ -39,9 +39,7 @@ pub enum Profile {
     /// because the `reply-to` header opens it. It [emulates](crate::Subscribe::ack_mode) `client` mode.
     RabbitMq,
     /// ActiveMQ Classic. The client deactivates a durable subscription before it deletes it, and by
-    /// default times out after three heart-beat intervals instead of two. While it has a subscription, it writes
-    /// one heart-beat after the last pending receipt, because ActiveMQ would otherwise delay the next
-    /// message by about 40 ms.
+    /// default times out after three heart-beat intervals instead of two.
     ActiveMq,
     /// ActiveMQ Artemis. The client converts a prefetch count to 1 KiB per message, keeps an idle connection
     /// open without negotiated heart-beats, and splits WebSocket messages at 64,000 bytes. It reuses

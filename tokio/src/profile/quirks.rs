@@ -39,9 +39,6 @@ pub(crate) struct Quirks {
     /// Whether it keeps memory for each transaction id until the connection ends. Reusing an id
     /// needs frames to stay in order, which a relay does not promise.
     pub(super) keeps_transaction_ids: bool,
-    /// Whether it leaves Nagle's algorithm on, so that a frame after a RECEIPT waits for our TCP
-    /// acknowledgement. That is delayed by 40 ms or more, unless we write something.
-    pub(crate) delays_small_writes: bool,
 
     // Quirks of the broker that holds the queues. See `Peer::broker`.
     /// How long it tolerates an idle client that has negotiated no heart-beats.
@@ -117,7 +114,6 @@ pub(super) const GENERIC: Quirks = Quirks {
     closes_websocket_silently: false,
     websocket_crash_reason: None,
     keeps_transaction_ids: false,
-    delays_small_writes: false,
     idle_timeout: None,
     silent_intervals: 1,
     opens_temp_queues: false,
@@ -170,7 +166,6 @@ const ACTIVEMQ: Quirks = Quirks {
     profile: Profile::ActiveMq,
     name: Some("ActiveMQ"),
     has_known_errors: true,
-    delays_small_writes: true,
     silent_intervals: 2,
     inactive_durable_header: Some("activemq.subscriptionName"),
     nack_is_cumulative: false,

@@ -6,7 +6,6 @@ mod acknowledgements;
 mod back_pressure;
 mod batching;
 mod connecting;
-mod delayed_delivery;
 mod errors;
 mod escaped_ids;
 mod flushing;
