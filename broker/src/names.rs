@@ -65,7 +65,7 @@ mod tests {
         let durable = |exchange, key, id| queue(Unnamed::Durable { exchange, key, id });
         let cases = [
             ("", r#""""#),
-            ("news.*-#", r##""news.*-#""##),
+            ("news.*-#", r#""news.*-#""#),
             ("say \"hi\"", r#""say \"hi\"""#),
             ("CORP\\bob", r#""CORP\\bob""#),
             ("o'brien", r#""o'brien""#),
