@@ -2,6 +2,7 @@
 
 mod endings;
 mod finish;
+mod prefetch;
 #[expect(
     clippy::std_instead_of_alloc,
     clippy::match_same_arms,
@@ -9,5 +10,6 @@ mod finish;
 )]
 mod queues;
 mod sensor;
+mod short_server;
 mod transaction;
 mod worker;
