@@ -126,11 +126,12 @@ impl App {
             }
         }
         script.log("has_room", self.client.has_room());
+        script.log("is_connected", self.client.is_connected());
     }
 
     fn request(&mut self, script: &mut Script, now: Duration) {
         let receipt = script.one_in(2).then(|| self.client.next_receipt());
-        match script.below(42) {
+        match script.below(43) {
             0..8 => self.send(script, receipt),
             8..16 => self.subscribe(script, receipt),
             16..19 => self.unsubscribe(script, receipt),
@@ -162,6 +163,12 @@ impl App {
                 let timing = HeartBeatTiming { policy, timeout_intervals, ..Default::default() };
                 script.log("set_heart_beat_timing", timing);
                 self.client.set_heart_beat_timing(timing);
+            }
+            41 => {
+                let pending = Vec::from_iter(self.client.unconfirmed().map(|sent| sent.receipt));
+                if let Some(index) = script.index(&pending) {
+                    script.log("forget_receipt", self.client.forget_receipt(pending[index]));
+                }
             }
             _ => script.log("unconfirmed", Vec::from_iter(self.client.unconfirmed())),
         }
