@@ -39,7 +39,8 @@ pub enum Profile {
     /// because the `reply-to` header opens it. It [emulates](crate::Subscribe::ack_mode) `client` mode.
     RabbitMq,
     /// ActiveMQ Classic. The client deactivates a durable subscription before it deletes it, and by
-    /// default times out after three heart-beat intervals instead of two.
+    /// default times out after three heart-beat intervals instead of two. On Linux and Android, it
+    /// acknowledges TCP data early on the sockets that it opens, which avoids pauses of 40 ms.
     ActiveMq,
     /// ActiveMQ Artemis. The client converts a prefetch count to 1 KiB per message, keeps an idle connection
     /// open without negotiated heart-beats, and splits WebSocket messages at 64,000 bytes. It reuses

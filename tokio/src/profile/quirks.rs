@@ -39,6 +39,9 @@ pub(crate) struct Quirks {
     /// Whether it keeps memory for each transaction id until the connection ends. Reusing an id
     /// needs frames to stay in order, which a relay does not promise.
     pub(super) keeps_transaction_ids: bool,
+    /// Whether it leaves Nagle's algorithm on by default, so that a second small write waits for the
+    /// client's TCP acknowledgement.
+    pub(crate) delays_small_writes: bool,
 
     // Quirks of the broker that holds the queues. See `Peer::broker`.
     /// How long it tolerates an idle client that has negotiated no heart-beats.
@@ -114,6 +117,7 @@ pub(super) const GENERIC: Quirks = Quirks {
     closes_websocket_silently: false,
     websocket_crash_reason: None,
     keeps_transaction_ids: false,
+    delays_small_writes: false,
     idle_timeout: None,
     silent_intervals: 1,
     opens_temp_queues: false,
@@ -166,6 +170,7 @@ const ACTIVEMQ: Quirks = Quirks {
     profile: Profile::ActiveMq,
     name: Some("ActiveMQ"),
     has_known_errors: true,
+    delays_small_writes: true,
     silent_intervals: 2,
     inactive_durable_header: Some("activemq.subscriptionName"),
     nack_is_cumulative: false,

@@ -2,6 +2,8 @@
 
 #[cfg(feature = "websocket")]
 mod query;
+#[cfg_attr(not(any(target_os = "linux", target_os = "android")), path = "quick_ack/unsupported.rs")]
+mod quick_ack;
 #[cfg(feature = "websocket")]
 mod secrets;
 mod tcp;
@@ -20,6 +22,7 @@ use bytes::BytesMut;
 use stomp_proto::{Client, Outbox, Version};
 use tokio::time::Instant;
 
+use self::quick_ack::QuickAck;
 pub(super) use self::tcp::Candidates;
 use self::ticker::Ticker;
 use super::trace;
@@ -35,6 +38,7 @@ pub(super) struct Connection {
     subprotocol: Option<Version>,
     /// Paces the heart-beats for a broker that needs them although none were negotiated.
     heart_beats: Ticker,
+    quick_ack: QuickAck,
     /// How many bytes at the start of the outbox an earlier write has left, and so has logged.
     logged_len: usize,
 }
@@ -57,6 +61,7 @@ pub(super) async fn open(
     connect_headers: &[(String, String)],
 ) -> Result<Connection, ConnectError> {
     let unreachable = |error| ConnectError::Io(explain(address, error));
+    let quick_ack = QuickAck::default();
     // Without a feature, `Address` refuses the schemes that need it.
     #[cfg(feature = "websocket")]
     if let Some(url) = &address.websocket {
@@ -64,7 +69,8 @@ pub(super) async fn open(
         let parameters = config.websocket.parameters().await?;
         let url = query::with_parameters(url, &parameters);
         let mut secrets = secrets::Secrets::new(&url, &headers, &parameters);
-        let mut socket = open_socket(address, candidates, config).await.map_err(unreachable)?;
+        let mut socket =
+            open_socket(address, candidates, config, &quick_ack).await.map_err(unreachable)?;
         let (subprotocol, unread) = upgrade::upgrade(&mut socket, &url, &headers, &secrets, config)
             .await
             .map_err(unreachable)?;
@@ -72,20 +78,21 @@ pub(super) async fn open(
         secrets.add_header_values(connect_headers);
         let socket =
             Box::new(websocket::MonitoredWebSocket::new(socket, unread, secrets, config).await);
-        return Ok(Connection::new(Framing::WebSocket(socket), subprotocol));
+        return Ok(Connection::new(Framing::WebSocket(socket), subprotocol, quick_ack));
     }
-    let socket = open_socket(address, candidates, config).await.map_err(unreachable)?;
-    Ok(Connection::new(Framing::Bytes(ByteStream::new(socket)), None))
+    let socket = open_socket(address, candidates, config, &quick_ack).await.map_err(unreachable)?;
+    Ok(Connection::new(Framing::Bytes(ByteStream::new(socket)), None, quick_ack))
 }
 
 async fn open_socket(
     address: &Address,
     candidates: &mut Candidates,
     config: &Config,
+    quick_ack: &QuickAck,
 ) -> io::Result<Box<dyn AsyncSocket>> {
     let socket = match &config.connector {
         Some(open) => open(address.clone()).await?,
-        None => Box::new(candidates.connect(&address.host, address.port).await?),
+        None => Box::new(quick_ack.wrap(candidates.connect(&address.host, address.port).await?)),
     };
     #[cfg(feature = "tls-no-provider")]
     if let Some(name) = &address.tls_name {
@@ -95,8 +102,8 @@ async fn open_socket(
 }
 
 impl Connection {
-    fn new(framing: Framing, subprotocol: Option<Version>) -> Self {
-        Self { framing, subprotocol, heart_beats: Ticker::default(), logged_len: 0 }
+    fn new(framing: Framing, subprotocol: Option<Version>, quick_ack: QuickAck) -> Self {
+        Self { framing, subprotocol, heart_beats: Ticker::default(), quick_ack, logged_len: 0 }
     }
 
     /// Returns the version that the WebSocket handshake selected.
@@ -114,14 +121,19 @@ impl Connection {
         }
     }
 
-    /// Keeps the server from closing the connection for idleness or for an oversized WebSocket message.
-    /// Call it before each I/O step of an established session.
+    /// Keeps the server from closing the connection for idleness or for an oversized WebSocket message,
+    /// and from pausing its writes. Call it before each I/O step of an established session.
     pub(super) fn keep_alive(
         &mut self,
         cx: &mut Context<'_>,
         protocol: &mut Client<Instant>,
         peer: &Peer,
     ) {
+        // Before CONNECTED, this could provoke the race in which ActiveMQ's `stomp+nio+ssl` discards
+        // the first request.
+        if peer.endpoint().delays_small_writes {
+            self.quick_ack.enable();
+        }
         let agreed = protocol.heart_beat();
         if let (Some(timeout), None) = (peer.broker().idle_timeout, agreed.outgoing) {
             if self.heart_beats.tick(cx, timeout / 3) {
