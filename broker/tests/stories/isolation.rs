@@ -5,11 +5,15 @@
 
 use core::cell::{Cell, RefCell};
 use core::fmt::Write;
+use core::panic::AssertUnwindSafe;
 use core::time::Duration;
 use std::collections::BTreeSet;
-use std::env;
+use std::io::{self, Write as _};
+use std::panic::resume_unwind;
+use std::{env, thread};
 
 use fastrand::Rng;
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
@@ -23,6 +27,9 @@ use crate::support::{BROKER_TURN, TestBroker, Wire, header, start, start_in_memo
 const SENDERS: usize = 3;
 /// The number of bursts per sender. A request with `reply-to` follows each burst.
 const BURSTS: usize = 20;
+/// Since 4.2, RabbitMQ can close a sender's connection with this text if a queue is deleted during
+/// the sender's first message to it. Its other clients have the same problem.
+const DELETED_QUEUE_RACE: &str = "failed to deliver message: {not_found";
 
 /// The topic and body length of each message of each burst.
 type Script = Vec<Vec<(&'static str, usize)>>;
@@ -59,32 +66,56 @@ async fn well_behaved_clients_get_every_message_beside_clients_that_stall_leave_
     let is_in_memory = env::var_os("STOMP_BROKER_AMQP").is_none();
     let seeds = if is_in_memory && env::var_os("STOMP_TEST_FULL").is_some() { 20 } else { 2 };
     for seed in 0..seeds {
-        let limits =
-            MemoryLimits { max_len: 16 << 20, max_queue_len: 2 << 20, ..MemoryLimits::default() };
-        let mut broker = if is_in_memory {
-            start_in_memory(Config::default(), limits).await
-        } else {
-            start().await
-        };
-        if is_in_memory && seed % 2 == 0 {
-            fill_memory(&broker).await;
+        let Err(panic) = run_seed(seed, is_in_memory).await else { continue };
+        let is_race =
+            panic.downcast_ref::<String>().is_some_and(|text| text.contains(DELETED_QUEUE_RACE));
+        if is_in_memory || !is_race {
+            resume_unwind(panic);
         }
-        let mut stalled = Vec::new();
-        for ack in ["auto", "client\nprefetch-count:3"] {
-            stalled.push(subscribe(&broker, "/topic/#", ack).await);
+        // Unlike `eprintln!`, this is also shown if the test passes.
+        writeln!(
+            io::stderr(),
+            "note: repeating seed {seed} after a race in RabbitMQ: {DELETED_QUEUE_RACE}"
+        )
+        .unwrap();
+        if let Err(panic) = run_seed(seed, is_in_memory).await {
+            resume_unwind(panic);
         }
-        run_traffic(&broker, seed).await;
-        if is_in_memory {
-            let page = get(&broker, "/queues").await;
-            let dropping = page["queues"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .filter(|queue| queue["dropped"].as_u64() > Some(0));
-            assert_ne!(dropping.count(), 0, "seed {seed} reached no limit: {page}");
-        }
-        broker.shut_down();
     }
+}
+
+/// Runs the traffic on a new broker beside stalled subscribers. Returns the panic of a client.
+async fn run_seed(seed: u64, is_in_memory: bool) -> thread::Result<()> {
+    let limits =
+        MemoryLimits { max_len: 16 << 20, max_queue_len: 2 << 20, ..MemoryLimits::default() };
+    let mut broker =
+        if is_in_memory { start_in_memory(Config::default(), limits).await } else { start().await };
+    if is_in_memory && seed % 2 == 0 {
+        fill_memory(&broker).await;
+    }
+    let mut stalled = Vec::new();
+    for ack in ["auto", "client\nprefetch-count:3"] {
+        stalled.push(subscribe(&broker, "/topic/#", ack).await);
+    }
+    let result = AssertUnwindSafe(run_traffic(&broker, seed)).catch_unwind().await;
+    if result.is_err() {
+        // Messages that are still in flight must not reach the subscribers of the next attempt.
+        drop(stalled);
+        broker.shut_down();
+        broker.join().await;
+        return result;
+    }
+    if is_in_memory {
+        let page = get(&broker, "/queues").await;
+        let dropping = page["queues"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|queue| queue["dropped"].as_u64() > Some(0));
+        assert_ne!(dropping.count(), 0, "seed {seed} reached no limit: {page}");
+    }
+    broker.shut_down();
+    Ok(())
 }
 
 /// Fills almost half of the 16 MiB limit with messages that nobody consumes.

@@ -187,7 +187,9 @@ impl Wire {
         self.send(frames).await;
         let mut received = Vec::new();
         loop {
-            let frame = self.receive().await;
+            let Some(frame) = within(self.next()).await else {
+                panic!("the broker ended the stream after {:?}", received.last());
+            };
             if header(&frame, "receipt-id") == Some("r") {
                 assert!(frame.starts_with("RECEIPT\n"), "{frame}");
                 return received;
