@@ -4,7 +4,7 @@ use alloc::borrow::Cow;
 
 use bytes::BytesMut;
 use stomp_proto::codec::DecodeErrorKind;
-use stomp_proto::destination::{Action, ConsumerTag, PlanError, QueueFlags};
+use stomp_proto::destination::{Action, ConsumerTag, PlanError, QueueFlags, Unnamed};
 use stomp_proto::frame::{Headers, name};
 use stomp_proto::server::{
     ConnectFrame, ConnectResponder, ConnectResponse, ErrorResponse, Event, MissingIdOn1_0,
@@ -161,9 +161,17 @@ impl<C: Channel> Bridge<C> {
             MissingIdOn1_0::Numbered => server.subscription_name(frame.subscription()),
             MissingIdOn1_0::Unnamed => None,
         };
-        match self.planner.subscribe_as(id.as_deref(), headers, names::queue) {
+        let mut has_random_name = false;
+        let name_queue = |unnamed: Unnamed<'_>| {
+            has_random_name = matches!(unnamed, Unnamed::Subscription);
+            names::queue(unnamed)
+        };
+        match self.planner.subscribe_as(id.as_deref(), headers, name_queue) {
             Ok(plan) => {
                 self.warn_if_not_durable(&plan);
+                if let Some(queues) = &mut self.private_queues {
+                    queues.subscribe(frame.subscription(), &plan, has_random_name);
+                }
                 for action in &plan {
                     if let Action::Consume { tag, .. } = action {
                         self.register(frame.subscription(), tag.clone());
@@ -177,7 +185,7 @@ impl<C: Channel> Bridge<C> {
         }
     }
 
-    /// Ends a subscription. The client can still settle its unacknowledged messages.
+    /// Ends a subscription. The client can still send ACK or NACK for its messages.
     fn unsubscribe(
         &mut self,
         server: &mut Server<C>,
@@ -187,8 +195,18 @@ impl<C: Channel> Bridge<C> {
         match self.plan_unsubscribe(frame) {
             Ok(plan) => {
                 self.submit(server, vec![Job::Carry { plan, message: None }], responder);
+                self.release_if_private(server, frame.subscription());
             }
             Err(error) => self.fail(server, responder, refuse(&self.session, &error)),
+        }
+    }
+
+    /// Frees the unacknowledged messages of an ended subscription if their queue is deleted with it.
+    fn release_if_private(&mut self, server: &mut Server<C>, subscription: SubscriptionId) {
+        let Some(queues) = &mut self.private_queues else { return };
+        if queues.unsubscribe(subscription) {
+            // RabbitMQ's channel keeps track of a delivery even after its queue is gone.
+            self.channel.settle(Outcome::Consumed, tokens(server.release(subscription)));
         }
     }
 

@@ -33,6 +33,7 @@ mod amqp_refused_subscribe;
 mod amqp_restart;
 mod amqp_stalls;
 mod close_codes;
+mod ended_subscriptions;
 mod failed_commits;
 mod fairness;
 mod isolation;

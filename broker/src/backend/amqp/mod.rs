@@ -186,6 +186,10 @@ impl Channel for AmqpChannel {
         self.send_settlement(outcome, deliveries);
     }
 
+    fn allows_early_release(&self) -> bool {
+        true
+    }
+
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
         if wanted == Wanted::All {
             // The session accepts messages again, so it is not ending, and the ones that it could

@@ -261,6 +261,10 @@ impl Channel for MemoryChannel {
         drop(store);
     }
 
+    fn allows_early_release(&self) -> bool {
+        true
+    }
+
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
         if self.wanted != wanted {
             self.wanted = wanted;
