@@ -162,6 +162,7 @@ def _definitions():
         "pattern": "^always-full$",
         "definition": {"max-length": 0, "overflow": "reject-publish"},
     }
+    contract_one_message = {**one_message, "vhost": "/", "pattern": "^contract-.*-one-message$"}
     return {
         "vhosts": [
             *({"name": host} for host in ("/", *OPEN_HOSTS, FULL_HOST, CLOSED_HOST)),
@@ -182,7 +183,7 @@ def _definitions():
                 "definition": {"delivery-limit": limit},
             }
             for limit in DELIVERY_LIMITS
-        ] + [one_message, always_full],
+        ] + [one_message, always_full, contract_one_message],
         # Neither STOMP nor a policy can give a queue a single active consumer.
         "queues": [
             {

@@ -34,6 +34,7 @@ mod delivery_limits;
 mod denied_queues;
 mod forwarding;
 mod odd_frames;
+mod pitfalls;
 mod quiet;
 mod spring_binary;
 mod spring_slow_reader;

@@ -1,0 +1,337 @@
+//! Checks statements of `guide::pitfalls` with raw frames.
+//!
+//! That page addresses the users of any client. stomp-tokio would hide these cases, because it
+//! chooses which frames ask for a receipt, and does not send an ACK that cannot take effect.
+
+use stomp_proto::Version;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
+
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message, fill, number};
+use crate::runner::run_over_tcp;
+use crate::server::Server::{ActiveMq, RabbitMq};
+
+const CLIENT: &str = "client";
+const INDIVIDUAL: &str = "client-individual";
+const DEAD_LETTERS: &str = "/queue/ActiveMQ.DLQ";
+
+const BEGIN: &str = "BEGIN\ntransaction:t";
+const COMMIT: &str = "COMMIT\ntransaction:t";
+const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:s";
+
+/// How the server answered a frame that asked for a receipt.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Answer {
+    Receipt,
+    Error,
+    Close,
+}
+
+/// A connection without a client. A *head* is a command and its headers, one on each line.
+struct RawSession {
+    stream: BufReader<DuplexStream>,
+    version: Version,
+    /// The frames that arrived while the session was waiting for another one.
+    unread: Vec<String>,
+}
+
+impl RawSession {
+    async fn connect(f: &Fixture, version: Version) -> Self {
+        let stream = BufReader::new(f.network.clone().open().await.unwrap());
+        let mut session = Self { stream, version, unread: Vec::new() };
+        // ActiveMQ needs the `client-id` for a durable subscription.
+        let login = format!("login:guest\npasscode:guest\nclient-id:{}", fastrand::u64(..));
+        session.write(&format!("CONNECT\naccept-version:{version}\nhost:/\n{login}"), "").await;
+        session.wait_for(|frame| frame.starts_with("CONNECTED")).await.unwrap();
+        session
+    }
+
+    /// Connects and receives job 0 from the queue. Also returns the headers that acknowledge it.
+    async fn with_job(f: &Fixture, version: Version, mode: &str) -> (Self, String) {
+        let mut session = Self::connect(f, version).await;
+        let job = session.receive_job(&f.queue, &format!("ack:{mode}"), true).await;
+        (session, job)
+    }
+
+    /// Subscribes with these headers, and sends job 0. Returns the headers that acknowledge it.
+    async fn receive_job(
+        &mut self,
+        destination: &str,
+        headers: &str,
+        is_persistent: bool,
+    ) -> String {
+        self.confirm(&format!("SUBSCRIBE\nid:s\ndestination:{destination}\n{headers}")).await;
+        let send = format!("SEND\ndestination:{destination}\norigin:{destination}");
+        self.write(&format!("{send}\npersistent:{is_persistent}"), "0").await;
+        let message = self.wait_for(|frame| frame.starts_with("MESSAGE")).await.unwrap();
+        if self.version == Version::V1_2 {
+            format!("id:{}", header(&message, "ack").unwrap())
+        } else {
+            format!("subscription:s\nmessage-id:{}", header(&message, "message-id").unwrap())
+        }
+    }
+
+    async fn write(&mut self, head: &str, body: &str) {
+        self.stream.write_all(format!("{head}\n\n{body}\0").as_bytes()).await.unwrap();
+    }
+
+    /// Returns the first frame that matches, or `None` if the server closes the connection first.
+    async fn wait_for(&mut self, is_wanted: impl Fn(&str) -> bool) -> Option<String> {
+        loop {
+            if let Some(index) = self.unread.iter().position(|frame| is_wanted(frame)) {
+                return Some(self.unread.remove(index));
+            }
+            let mut bytes = Vec::new();
+            self.stream.read_until(0, &mut bytes).await.unwrap();
+            let frame = bytes.strip_suffix(b"\0")?.trim_ascii_start();
+            self.unread.push(String::from_utf8_lossy(frame).into_owned());
+        }
+    }
+
+    /// Sends a frame that asks for a receipt, and waits for the answer.
+    async fn request(&mut self, head: &str, body: &str) -> Answer {
+        self.write(&format!("{head}\nreceipt:r"), body).await;
+        match self.wait_for(|frame| header(frame, "receipt-id") == Some("r")).await {
+            Some(frame) if frame.starts_with("RECEIPT") => Answer::Receipt,
+            Some(_) => Answer::Error,
+            None => Answer::Close,
+        }
+    }
+
+    async fn expect_answer(&mut self, head: &str, expected: Answer) {
+        assert_eq!(self.request(head, "").await, expected, "{head:?} on {}", self.version);
+    }
+
+    async fn confirm(&mut self, head: &str) {
+        self.expect_answer(head, Answer::Receipt).await;
+    }
+
+    /// Waits for an ERROR that contains this text.
+    async fn expect_error(&mut self, text: &str) {
+        let error = self.wait_for(|frame| frame.starts_with("ERROR")).await.unwrap();
+        assert!(error.contains(text), "{error}");
+    }
+
+    /// Checks that the session is still open and has received nothing unexpected, and ends it.
+    async fn disconnect(mut self) -> Verdict {
+        self.confirm("DISCONNECT").await;
+        ensure(self.unread.is_empty(), "unexpected frames", self.unread)
+    }
+}
+
+/// Returns the value of a header with its escapes, so that it can be sent back unchanged.
+fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
+    let mut lines = frame.lines().take_while(|line| !line.is_empty());
+    lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
+/// Checks how many messages ActiveMQ has moved from this destination to its dead-letter queue.
+async fn ensure_dead_letters(f: &Fixture, origin: &str, count: usize) -> Verdict {
+    let client = f.direct_client().await;
+    // The marker shows where the queue ends. Other tests share the queue, hence the selector.
+    client.send(DEAD_LETTERS).header("origin", origin).body("1").await.unwrap();
+    let selector = format!("origin = '{origin}'");
+    let mut letters = client.subscribe(DEAD_LETTERS).header("selector", selector).await.unwrap();
+    let found: Vec<_> = f.take(&mut letters, count + 1).await?.iter().map(number).collect();
+    ensure(found.contains(&1), "too many dead letters", found)?;
+    ensure_no_message(&mut letters).await?;
+    client.disconnect().await;
+    Ok(())
+}
+
+/// Returns a full `reject-publish` queue that holds job 0. A policy selects it by its name.
+async fn full_queue(f: &Fixture) -> String {
+    let queue = format!("{}-one-message", f.queue);
+    let client = f.direct_client().await;
+    fill(&client, &queue, 0..1).await;
+    client.disconnect().await;
+    queue
+}
+
+/// Checks that a full queue holds only job 0. The marker follows once the queue has capacity.
+async fn ensure_only_first_job(f: &Fixture, queue: &str) -> Verdict {
+    let client = f.direct_client().await;
+    let mut jobs = client.subscribe(queue).await.unwrap();
+    let job = f.next(&mut jobs).await?;
+    ensure(number(&job) == 0, "wrong job", &job)?;
+    fill(&client, queue, 2..3).await;
+    let marker = f.next(&mut jobs).await?;
+    client.disconnect().await;
+    ensure(number(&marker) == 2, "the full queue stored a message", marker)
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn full_queue_drops_a_message_silently_if_no_send_asked_for_a_receipt() {
+    run_over_tcp(&[RabbitMq], async |f| {
+        let queue = full_queue(f).await;
+        let mut session = RawSession::connect(f, Version::V1_2).await;
+        // The receipt of a frame other than SEND makes no difference.
+        session.confirm(BEGIN).await;
+        session.write(&format!("SEND\ndestination:{queue}"), "1").await;
+        tokio::time::sleep(QUIET).await;
+        session.confirm(&format!("SEND\ndestination:{}", f.results)).await;
+        // The refusal of a later message shows that the queue has dealt with the earlier one.
+        session.expect_answer(&format!("SEND\ndestination:{queue}"), Answer::Close).await;
+        ensure(session.unread.is_empty(), "the loss was reported", &session.unread)?;
+        ensure_only_first_job(f, &queue).await
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn full_queue_closes_the_connection_if_the_send_asks_for_a_receipt() {
+    run_over_tcp(&[RabbitMq], async |f| {
+        let queue = full_queue(f).await;
+        let mut session = RawSession::connect(f, Version::V1_2).await;
+        let answer = session.request(&format!("SEND\ndestination:{queue}"), "1").await;
+        ensure(answer == Answer::Close, "wrong answer", answer)?;
+        ensure(session.unread.is_empty(), "a frame came before the close", &session.unread)?;
+        ensure_only_first_job(f, &queue).await
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn full_queue_closes_the_connection_if_an_earlier_send_asked_for_a_receipt() {
+    run_over_tcp(&[RabbitMq], async |f| {
+        let queue = full_queue(f).await;
+        let mut session = RawSession::connect(f, Version::V1_2).await;
+        session.confirm(&format!("SEND\ndestination:{}", f.results)).await;
+        session.write(&format!("SEND\ndestination:{queue}"), "1").await;
+        let frame = session.wait_for(|_| true).await;
+        ensure(frame.is_none(), "a frame came before the close", frame)?;
+        ensure_only_first_job(f, &queue).await
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn nack_without_a_receipt_fails_the_commit() {
+    for mode in [CLIENT, INDIVIDUAL] {
+        run_over_tcp(&[ActiveMq], async |f| {
+            let (mut session, job) = RawSession::with_job(f, Version::V1_2, mode).await;
+            session.confirm(BEGIN).await;
+            session.write(&format!("SEND\ndestination:{}\ntransaction:t", f.results), "0").await;
+            session.write(&format!("NACK\n{job}\ntransaction:t"), "").await;
+            session.expect_answer(COMMIT, Answer::Error).await;
+            session.expect_error("Poison ack cannot be transacted").await;
+            session.disconnect().await?;
+            f.audit(&f.results).await.holds([]).await?;
+            f.audit(&f.queue).await.holds([0]).await
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn commit_succeeds_after_a_nack_with_a_receipt_and_deletes_the_message_in_client_mode() {
+    for (mode, job_left) in [(CLIENT, None), (INDIVIDUAL, Some(0))] {
+        run_over_tcp(&[ActiveMq], async |f| {
+            let (mut session, job) = RawSession::with_job(f, Version::V1_2, mode).await;
+            session.confirm(BEGIN).await;
+            session.write(&format!("SEND\ndestination:{}\ntransaction:t", f.results), "0").await;
+            session.expect_answer(&format!("NACK\n{job}\ntransaction:t"), Answer::Error).await;
+            session.confirm(COMMIT).await;
+            session.disconnect().await?;
+            f.audit(&f.results).await.holds([0]).await?;
+            f.audit(&f.queue).await.holds(job_left).await?;
+            ensure_dead_letters(f, &f.queue, 0).await
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn commit_after_unsubscribe_succeeds_but_can_lose_the_ack() {
+    const ACK: &str = "ACK";
+    let cases = [
+        (CLIENT, [ACK, COMMIT, UNSUBSCRIBE], None),
+        (CLIENT, [ACK, UNSUBSCRIBE, COMMIT], Some(0)),
+        (CLIENT, [UNSUBSCRIBE, ACK, COMMIT], Some(0)),
+        (INDIVIDUAL, [ACK, COMMIT, UNSUBSCRIBE], None),
+        (INDIVIDUAL, [ACK, UNSUBSCRIBE, COMMIT], None),
+        (INDIVIDUAL, [UNSUBSCRIBE, ACK, COMMIT], Some(0)),
+    ];
+    for (mode, steps, job_left) in cases {
+        println!("{mode}: {steps:?}");
+        run_over_tcp(&[ActiveMq], async |f| {
+            let (mut session, job) = RawSession::with_job(f, Version::V1_2, mode).await;
+            let ack = format!("ACK\n{job}\ntransaction:t");
+            session.confirm(BEGIN).await;
+            for step in steps {
+                session.confirm(if step == ACK { &ack } else { step }).await;
+            }
+            session.disconnect().await?;
+            f.audit(&f.queue).await.holds(job_left).await
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn nack_makes_a_dead_letter_only_of_a_persistent_message_in_a_queue_or_durable_subscription() {
+    const PLAIN: &str = "ack:client-individual";
+    const DURABLE: &str = "ack:client-individual\nactivemq.subscriptionName:s";
+    let cases = [
+        ("/queue/", PLAIN, true, 1),
+        ("/queue/", PLAIN, false, 0),
+        ("/topic/", DURABLE, true, 1),
+        ("/topic/", DURABLE, false, 0),
+        ("/topic/", PLAIN, true, 0),
+    ];
+    for (prefix, headers, is_persistent, dead_letters) in cases {
+        println!("{prefix} with {headers:?}, persistent: {is_persistent}");
+        run_over_tcp(&[ActiveMq], async |f| {
+            let destination = f.queue.replace("/queue/", prefix);
+            let mut session = RawSession::connect(f, Version::V1_2).await;
+            let job = session.receive_job(&destination, headers, is_persistent).await;
+            session.confirm(&format!("NACK\n{job}")).await;
+            ensure_dead_letters(f, &destination, dead_letters).await?;
+            // A redelivery would be an unexpected frame.
+            session.disconnect().await
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn activemq_confirms_an_ack_after_unsubscribe_only_on_1_2_and_never_applies_it() {
+    for version in Version::ALL {
+        run_over_tcp(&[ActiveMq], async |f| {
+            let (mut session, job) = RawSession::with_job(f, version, INDIVIDUAL).await;
+            session.confirm(UNSUBSCRIBE).await;
+            let answer = if version == Version::V1_2 { Answer::Receipt } else { Answer::Error };
+            session.expect_answer(&format!("ACK\n{job}"), answer).await;
+            session.disconnect().await?;
+            f.audit(&f.queue).await.holds([0]).await
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn rabbitmq_refuses_an_ack_after_unsubscribe() {
+    run_over_tcp(&[RabbitMq], async |f| {
+        let (mut session, job) = RawSession::with_job(f, Version::V1_2, INDIVIDUAL).await;
+        session.confirm(UNSUBSCRIBE).await;
+        // RabbitMQ's ERROR has no `receipt-id`.
+        session.write(&format!("ACK\n{job}\nreceipt:never"), "").await;
+        session.expect_error("Subscription not found").await;
+        session.disconnect().await?;
+        f.audit(&f.queue).await.holds([0]).await
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ or STOMP_ACTIVEMQ"]
+fn ack_before_unsubscribe_takes_effect() {
+    for version in Version::ALL {
+        run_over_tcp(&[RabbitMq, ActiveMq], async |f| {
+            let (mut session, job) = RawSession::with_job(f, version, INDIVIDUAL).await;
+            session.confirm(&format!("ACK\n{job}")).await;
+            session.confirm(UNSUBSCRIBE).await;
+            session.disconnect().await?;
+            f.audit(&f.queue).await.holds([]).await
+        });
+    }
+}
