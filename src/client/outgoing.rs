@@ -97,7 +97,7 @@ impl<I: Instant> Client<I> {
     ///
     /// Messages in flight still arrive. Their [`subscription`](super::Message::subscription) is `None`,
     /// or the new subscription if you [reuse the id](SubscribeRequest::id). They have a token, but many
-    /// brokers [refuse their ACK](crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive).
+    /// brokers [refuse or ignore their ACK](crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive).
     ///
     /// # After a reconnect
     ///

@@ -311,9 +311,9 @@ impl Subscription {
     /// Without [receipts](Subscribe::receipt) there is no confirmation to wait for, so `auto` mode
     /// loses all messages in flight.
     ///
-    /// In the other modes brokers refuse an ACK after UNSUBSCRIBE. So the client unsubscribes once
-    /// the subscription is dropped and every message taken from it is settled or dropped. Messages
-    /// that arrive meanwhile [go back to the broker](crate::guide#stopping) then.
+    /// In the other modes brokers refuse or ignore an ACK after UNSUBSCRIBE. So the client
+    /// unsubscribes once the subscription is dropped and every message taken from it is settled or
+    /// dropped. Messages that arrive meanwhile [go back to the broker](crate::guide#stopping) then.
     pub fn drain(&mut self) {
         if self.is_draining {
             return;

@@ -42,6 +42,8 @@ use crate::task::unacked::Verdict;
 ///   until its heap is full. Use `client` mode with `hold_acks`, or acknowledge after the commit.
 /// * Artemis applies acknowledgements at once. See [`Transaction::hold_acks`].
 /// * Spring's simple broker ignores transactions, and delivers aborted messages.
+/// * Spring's broker relay can reorder frames, so that the broker
+///   [commits only some of the messages](crate::guide::pitfalls#a-transaction-through-springs-relay-is-stored-in-part).
 pub struct Transaction {
     claim: Claim,
     holds_acks: bool,

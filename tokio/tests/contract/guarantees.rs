@@ -39,7 +39,7 @@ const NOT_SCRIPTED: &str = "The scripted peer does not model this.";
 const NO_TEMP_QUEUES: &str = "There is no `/temp-queue/`. Set `Config::reply_queue`. Spring's \
     `@SendToUser` does not copy `correlation-id`, so it cannot answer `request`.";
 const NACK_REMOVES: &str = "NACK removes the message. ActiveMQ moves a persistent one to \
-    `/queue/ActiveMQ.DLQ`; Artemis deletes it.";
+    `/queue/ActiveMQ.DLQ`, except on a topic subscription that is not durable. Artemis deletes it.";
 const AUTO_LOSES: &str =
     "UNSUBSCRIBE in `auto` mode can destroy the messages in flight. Use `ack_on_take`.";
 const BUSY_QUORUM_QUEUE: &str = "A quorum queue can drop the last ACKs of a burst when the \
