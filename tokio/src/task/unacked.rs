@@ -1,6 +1,6 @@
 //! The table of a subscription's unacknowledged messages.
 //!
-//! Brokers end the session when an ACK is repeated, is covered by a cumulative ACK, or follows
+//! Brokers can end the session when an ACK is repeated, is covered by a cumulative ACK, or follows
 //! UNSUBSCRIBE. The table decides whether an acknowledgement is written, whether a message is stale,
 //! and when a dropped subscription may unsubscribe. A row lives no longer than its [`Ticket`], so
 //! messages that the application drops take no memory, unless `client` mode is
