@@ -48,7 +48,10 @@ def _test(target, rabbit, build, options, folders=None):
     status, _, err = output_of([*command, "--no-run"], env, BUILD_TIMEOUT)
     if status != 0:
         return _failure(status, err, BUILD_TIMEOUT)
-    status, out, _ = output_of([*command, "--", *options], env, TIMEOUT)
+    status, out, err = output_of([*command, "--", *options], env, TIMEOUT)
+    for line in err.splitlines():
+        if line.startswith("note: repeating"):
+            print(line, flush=True)
     return None if status == 0 else _failure(status, out, TIMEOUT)
 
 
