@@ -192,22 +192,26 @@ impl<C: Channel> Bridge<C> {
         frame: &UnsubscribeFrame,
         responder: Responder,
     ) {
+        let frees_messages = self.leave_private_queue(frame.subscription());
         match self.plan_unsubscribe(frame) {
             Ok(plan) => {
                 self.submit(server, vec![Job::Carry { plan, message: None }], responder);
-                self.release_if_private(server, frame.subscription());
+                if frees_messages {
+                    // RabbitMQ's channel keeps track of a delivery even after its queue is gone.
+                    let released = server.release(frame.subscription());
+                    self.channel.settle(Outcome::Consumed, tokens(released));
+                }
             }
             Err(error) => self.fail(server, responder, refuse(&self.session, &error)),
         }
     }
 
-    /// Frees the unacknowledged messages of an ended subscription if their queue is deleted with it.
-    fn release_if_private(&mut self, server: &mut Server<C>, subscription: SubscriptionId) {
-        let Some(queues) = &mut self.private_queues else { return };
-        if queues.unsubscribe(subscription) {
-            // RabbitMQ's channel keeps track of a delivery even after its queue is gone.
-            self.channel.settle(Outcome::Consumed, tokens(server.release(subscription)));
-        }
+    /// Records the end of a subscription, and returns whether to free its unacknowledged messages.
+    fn leave_private_queue(&mut self, subscription: SubscriptionId) -> bool {
+        let Some(queues) = &mut self.private_queues else { return false };
+        let is_deleted = queues.unsubscribe(subscription);
+        let Some(consumer) = self.consumers.get(&subscription) else { return false };
+        is_deleted && self.channel.allows_early_release(consumer)
     }
 
     /// Plans an UNSUBSCRIBE. In STOMP 1.0 it may name a subscription that has an id by its

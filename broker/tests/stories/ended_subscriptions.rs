@@ -168,6 +168,23 @@ async fn message_is_kept_for_a_third_partys_backend() {
 }
 
 #[tokio::test]
+async fn message_is_kept_on_rabbitmq_beside_more_than_5000_others() {
+    let is_in_memory = std::env::var_os("STOMP_BROKER_AMQP").is_none();
+    let broker = start().await;
+    let mut wire = connect(&broker).await;
+    wire.request(&subscribe(1, "/topic/b", "prefetch-count:0\n")).await;
+    for (added, expected) in [(5000, 5000), (1, if is_in_memory { 5001 } else { 5002 })] {
+        wire.send(&"SEND\ndestination:/topic/b\n\n\0".repeat(added)).await;
+        for _ in 0..added {
+            wire.receive().await;
+        }
+        receive_one(&mut wire, "/topic/a", "").await;
+        wire.request(UNSUBSCRIBE).await;
+        assert_eq!(unacknowledged(&broker).await, expected);
+    }
+}
+
+#[tokio::test]
 async fn log_warns_once_for_a_session_that_reaches_the_limit() {
     const SEND: &str = "SEND\ndestination:/topic/a\n\n\0";
     const SUBSCRIPTIONS: u32 = 128;

@@ -94,6 +94,12 @@ impl Consumers {
         Leftovers { unacked: unacked.map(|(tag, _)| (*tag, number)).collect(), unsent }
     }
 
+    /// Counts the unacknowledged messages of all other consumers, including those that have ended.
+    pub(super) fn unacked_of_others(&self, tag: &ConsumerTag) -> usize {
+        let number = self.number(tag);
+        self.taken.unacked.values().filter(|consumer| Some(**consumer) != number).count()
+    }
+
     pub(super) fn settle(&mut self, deliveries: &[Token]) {
         for tag in deliveries.iter().filter_map(|token| token.0) {
             self.taken.unacked.remove(&tag);

@@ -21,7 +21,7 @@ use ::core::mem;
 use ::core::net::SocketAddr;
 use ::core::time::Duration;
 use stomp_proto::destination::name::PERSISTENT;
-use stomp_proto::destination::{Action, DeliveryMode};
+use stomp_proto::destination::{Action, ConsumerTag, DeliveryMode};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::{field, warn};
@@ -261,7 +261,7 @@ impl Channel for MemoryChannel {
         drop(store);
     }
 
-    fn allows_early_release(&self) -> bool {
+    fn allows_early_release(&self, _consumer: &ConsumerTag) -> bool {
         true
     }
 
