@@ -10,8 +10,8 @@ use stomp_proto::{Limits, Version};
 
 use crate::admin::get;
 use crate::support::{
-    TestBroker, Wire, header, spawn_broker, start, start_in_memory, start_with_backend,
-    start_with_config, start_with_scheme,
+    TestBroker, Wire, header, start, start_in_memory, start_with_backend, start_with_config,
+    start_with_scheme,
 };
 
 const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0";
@@ -184,11 +184,12 @@ async fn message_is_kept_on_rabbitmq_beside_more_than_5000_others() {
     }
 }
 
+#[cfg(unix)]
 #[tokio::test]
 async fn log_warns_once_for_a_session_that_reaches_the_limit() {
     const SEND: &str = "SEND\ndestination:/topic/a\n\n\0";
     const SUBSCRIPTIONS: u32 = 128;
-    let program = spawn_broker(&["--tcp", "127.0.0.1:0"]);
+    let program = crate::support::spawn_broker(&["--tcp", "127.0.0.1:0"]);
     let address = program.address("tcp");
     let mut other = Wire::open(address).await.connected(Version::V1_2).await;
     receive_one(&mut other, "/topic/b", "").await;
