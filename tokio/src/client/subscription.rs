@@ -103,7 +103,9 @@ impl<'a> Subscribe<'a> {
     ///
     /// By default the broker decides. RabbitMQ reuses the last limit that you have set on this
     /// connection, and otherwise sends the whole queue. A worker that acknowledges only every
-    /// hundredth message needs at least 100.
+    /// hundredth message needs at least 100. On ActiveMQ Classic, a worker that waits for more than 200
+    /// messages [can stall](crate::guide::pitfalls#a-worker-that-acknowledges-in-batches-stalls) with
+    /// any prefetch.
     ///
     /// Use 1 for slow jobs. Time in the client's buffer counts towards RabbitMQ's consumer timeout,
     /// after which [jobs run again](crate::guide::pitfalls#a-slow-job-runs-again-and-again).

@@ -62,11 +62,17 @@ impl RawSession {
         self.confirm(&format!("SUBSCRIBE\nid:s\ndestination:{destination}\n{headers}")).await;
         let send = format!("SEND\ndestination:{destination}\norigin:{destination}");
         self.write(&format!("{send}\npersistent:{is_persistent}"), "0").await;
+        self.next_job().await
+    }
+
+    /// Waits for a message, and returns the headers that acknowledge it in the session's version.
+    async fn next_job(&mut self) -> String {
         let message = self.wait_for(|frame| frame.starts_with("MESSAGE")).await.unwrap();
-        if self.version == Version::V1_2 {
-            format!("id:{}", header(&message, "ack").unwrap())
-        } else {
-            format!("subscription:s\nmessage-id:{}", header(&message, "message-id").unwrap())
+        let message_id = header(&message, "message-id").unwrap();
+        match self.version {
+            Version::V1_0 => format!("message-id:{message_id}"),
+            Version::V1_1 => format!("subscription:s\nmessage-id:{message_id}"),
+            Version::V1_2 => format!("id:{}", header(&message, "ack").unwrap()),
         }
     }
 
@@ -242,6 +248,29 @@ fn commit_succeeds_after_a_nack_with_a_receipt_and_deletes_the_message_in_client
 
 #[test]
 #[ignore = "needs STOMP_ACTIVEMQ"]
+fn nack_in_a_transaction_also_deletes_earlier_messages_in_client_mode() {
+    for (mode, jobs_left) in [(CLIENT, 3..5), (INDIVIDUAL, 0..5)] {
+        run_over_tcp(&[ActiveMq], async |f| {
+            let (mut session, first_job) = RawSession::with_job(f, Version::V1_2, mode).await;
+            let mut jobs = vec![first_job];
+            let send = format!("SEND\ndestination:{0}\norigin:{0}\npersistent:true", f.queue);
+            for body in ["1", "2", "3", "4"] {
+                session.write(&send, body).await;
+                jobs.push(session.next_job().await);
+            }
+            session.confirm(BEGIN).await;
+            let nack = format!("NACK\n{}\ntransaction:t", jobs[2]);
+            session.expect_answer(&nack, Answer::Error).await;
+            session.confirm(COMMIT).await;
+            session.disconnect().await?;
+            f.audit(&f.queue).await.holds(jobs_left.clone()).await?;
+            ensure_dead_letters(f, &f.queue, 0).await
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
 fn commit_after_unsubscribe_succeeds_but_can_lose_the_ack() {
     const ACK: &str = "ACK";
     let cases = [
@@ -295,13 +324,19 @@ fn nack_makes_a_dead_letter_only_of_a_persistent_message_in_a_queue_or_durable_s
 
 #[test]
 #[ignore = "needs STOMP_ACTIVEMQ"]
-fn activemq_confirms_an_ack_after_unsubscribe_only_on_1_2_and_never_applies_it() {
-    for version in Version::ALL {
+fn activemq_confirms_or_refuses_an_ack_after_unsubscribe_and_never_applies_it() {
+    let cases = [
+        // This is the answer of 5.17.2. Expect an ERROR since 5.17.5 and 5.18.2 (AMQ-9283).
+        (Version::V1_0, "ACK", Answer::Receipt),
+        (Version::V1_0, "ACK\nsubscription:s", Answer::Error),
+        (Version::V1_1, "ACK", Answer::Error),
+        (Version::V1_2, "ACK", Answer::Receipt),
+    ];
+    for (version, ack, answer) in cases {
         run_over_tcp(&[ActiveMq], async |f| {
             let (mut session, job) = RawSession::with_job(f, version, INDIVIDUAL).await;
             session.confirm(UNSUBSCRIBE).await;
-            let answer = if version == Version::V1_2 { Answer::Receipt } else { Answer::Error };
-            session.expect_answer(&format!("ACK\n{job}"), answer).await;
+            session.expect_answer(&format!("{ack}\n{job}"), answer).await;
             session.disconnect().await?;
             f.audit(&f.queue).await.holds([0]).await
         });
