@@ -57,8 +57,9 @@ const ORIGINAL_HEADERS: [&str; 9] = [
 
 /// The contents of a [`Send`](crate::Send) or a [`TransactionSend`](crate::TransactionSend).
 ///
-/// What `forward` copies is kept apart until [`finish`](Self::finish), so that the caller's own
-/// settings take precedence in any order of calls.
+/// The headers that `forward` copies are kept apart until [`finish`](Self::finish), so that the
+/// caller's own headers, removals and `content_length` take precedence in any order of calls. The
+/// body is not kept apart: `forward` replaces one that the caller has set earlier.
 pub(super) struct Draft {
     pub(super) message: OutgoingMessage,
     /// The caller's choice, if there is one.
