@@ -6,9 +6,9 @@ use core::net::SocketAddr;
 use std::fs;
 
 use tokio::net::TcpStream;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use crate::support::{BROKER_TURN, QUIET, spawn_broker, within};
+use crate::support::{BROKER_TURN, QUIET, TIMEOUT, spawn_broker, within};
 use crate::tls::{Folder, Identity};
 
 /// Returns the seconds until the next probe of a connection, or `None` if it has no keepalive timer.
@@ -39,16 +39,16 @@ async fn option_applies_to_every_stomp_listener() {
     for scheme in ["tcp", "ws", "tls", "wss"] {
         let address = program.address(scheme);
         let client = TcpStream::connect(address).await.unwrap();
-        let once_accepted = async {
-            loop {
-                match next_probe(address, client.local_addr().unwrap()).await {
-                    Some(seconds) => return seconds,
-                    None => sleep(BROKER_TURN).await,
-                }
+        // The broker enables keepalive before it sets the time, so the system's default can appear.
+        let mut seconds = None;
+        let configured = async {
+            while !matches!(seconds, Some(32_700..=32_767)) {
+                sleep(BROKER_TURN).await;
+                // Keep the last time for the message, even if the broker closes the idle connection.
+                seconds = next_probe(address, client.local_addr().unwrap()).await.or(seconds);
             }
         };
-        let seconds = within(once_accepted).await;
-        assert!((32_700..=32_767).contains(&seconds), "{scheme}: {seconds}");
+        assert!(timeout(TIMEOUT, configured).await.is_ok(), "{scheme}: {seconds:?}");
     }
     program.terminate();
 }

@@ -137,7 +137,7 @@ impl TestBroker {
     }
 }
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Awaits a future, and fails the test if it does not finish within [`TIMEOUT`].
 pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {

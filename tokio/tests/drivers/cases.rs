@@ -283,7 +283,7 @@ pub(crate) fn unread_input_is_processed_before_a_timeout<K: Kind>() {
 pub(crate) fn frames_survive_a_heart_beat_timeout_with_a_full_outbox<K: Kind>() {
     let beats = HeartBeat::every(Duration::from_millis(400));
     let [near, far] = connect([Fault::None; 2]);
-    let (is_full, has_closed) = (Barrier::new(2), Barrier::new(2));
+    let (is_full, has_sent, has_closed) = (Barrier::new(2), Barrier::new(2), Barrier::new(2));
     let events = thread::scope(|scope| {
         scope.spawn(|| {
             let config = ClientConfig::new("/").heart_beat(beats);
@@ -294,6 +294,7 @@ pub(crate) fn frames_survive_a_heart_beat_timeout_with_a_full_outbox<K: Kind>() 
                 driver.session().send(&request()).unwrap();
             }
             driver.flush().unwrap();
+            has_sent.wait();
             has_closed.wait();
         });
         let mut driver = K::open(server::<K>(Limits { max_outbox_len: 4 << 20, ..LIMITS }), far);
@@ -307,6 +308,8 @@ pub(crate) fn frames_survive_a_heart_beat_timeout_with_a_full_outbox<K: Kind>() 
             driver.session().deliver(subscription, &delivery, ()).unwrap();
         }
         is_full.wait();
+        // The server cannot time out while it is not polled, however late the client is.
+        has_sent.wait();
         let mut events = Vec::new();
         while !matches!(events.last(), Some(server::Event::Closed { .. })) {
             events.push(driver.event().unwrap());

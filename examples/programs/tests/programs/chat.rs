@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::net::TcpStream;
 use std::process::Command;
+use std::thread;
 use std::time::Duration;
 
 use stomp_test::peer::LIMIT;
@@ -105,7 +106,7 @@ fn wrong_login_gets_an_error_and_a_close() {
 /// Ann posts a burst while Bob is not reading. Returns the number of messages that Bob then reads
 /// on his `subscriptions`, and the ERROR that followed them, if any.
 fn burst(count: usize, body_len: usize, subscriptions: usize) -> (usize, Option<String>) {
-    let (_program, address) = start();
+    let (program, address) = start();
     let mut ann = User::join(&address, "ann", "/coffee");
     let mut bob = User::join(&address, "bob", "/tea");
     for id in 1..subscriptions {
@@ -113,17 +114,25 @@ fn burst(count: usize, body_len: usize, subscriptions: usize) -> (usize, Option<
         assert!(bob.exchange(&subscribe).starts_with("RECEIPT\n"));
     }
     let post = format!("SEND\ndestination:/tea\n\n{}\0", "x".repeat(body_len));
-    for _ in 0..count {
-        ann.0.write(post.as_str().into()).unwrap();
-    }
-    assert!(ann.exchange("DISCONNECT\nreceipt:1\n\n\0").starts_with("RECEIPT\n"));
-    for received in 0..count * subscriptions {
-        let frame = bob.read();
-        if !frame.starts_with("MESSAGE\n") {
-            return (received, Some(frame));
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            for _ in 0..count {
+                ann.0.write(post.as_str().into()).unwrap();
+            }
+            assert!(ann.exchange("DISCONNECT\nreceipt:1\n\n\0").starts_with("RECEIPT\n"));
+        });
+        // Wait until Ann has finished or the server has ended Bob's session. On a busy machine the
+        // latter can come first, and Bob then has only `close_timeout` to start reading.
+        let line = program.line();
+        assert!(line.contains(" left: "), "{line}");
+        for received in 0..count * subscriptions {
+            let frame = bob.read();
+            if !frame.starts_with("MESSAGE\n") {
+                return (received, Some(frame));
+            }
         }
-    }
-    (count * subscriptions, None)
+        (count * subscriptions, None)
+    })
 }
 
 #[test]
