@@ -189,3 +189,18 @@ fn repeated_ack_does_not_settle_a_redelivery_under_the_generated_message_id() {
         }
     }
 }
+
+/// A proxy relays another session's ids, which look like those that this session could generate.
+#[test]
+fn first_ack_with_a_wrong_subscription_settles_a_chosen_id_that_looks_generated() {
+    let (_, upstream) = ServerEnd::with_unacknowledged(V1_1, "client", 1);
+    let id = upstream[0].header("message-id").unwrap();
+    // Only a session that has generated the id itself can take the ACK for a repeat.
+    for (earlier, expected) in [(with_message_id("m"), &["ACK #1 [2]"][..]), (plain(), &[])] {
+        let mut broker = ServerEnd::subscribed(LENIENT, V1_1, &["client"; 2]);
+        let first = broker.send(0, &earlier, 1);
+        assert_eq!(broker.receive(first.ack()), ["ACK #0 [1]"]);
+        broker.send(1, &with_message_id(id), 2);
+        assert_eq!(broker.receive(format!("ACK\nsubscription:0\nmessage-id:{id}\n\n\0")), expected);
+    }
+}
