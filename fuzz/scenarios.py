@@ -12,6 +12,11 @@ CLIENTS = [
     + PAUSE
     + b"ACK\nid:a1-0\nsubscription:0\nmessage-id:p%3A1-0\n\n\0"
     for version, login in [(b"1.0", b"a\\cb"), (b"1.1", b"a\\cb\\r"), (b"1.1,1.2", b"a\\r\\nb\\cc")]
+] + [
+    b"CONNECT\naccept-version:1.2\nhost:h\n\n\0"
+    + b"SUBSCRIBE\nid:0\ndestination:/a\nack:client\n\n\0SUBSCRIBE\ndestination:/a\nack:client\n\n\0"
+    + PAUSE
+    + b"UNSUBSCRIBE\ndestination:/a\n\n\0ACK\nid:a1-0\n\n\0UNSUBSCRIBE\ndestination:/a\n\n\0"
 ]
 
 PLANNER_SESSIONS = [

@@ -79,7 +79,7 @@ impl Planner {
 
     /// Plans a SUBSCRIBE like [`Planner::subscribe`], using `id` if the frame has no `id` header.
     ///
-    /// This lets a STOMP 1.0 session subscribe to one destination several times without ids. Pass
+    /// This lets a session subscribe to one destination several times without ids. Pass
     /// [`Server::subscription_name`](crate::Server::subscription_name), for example.
     ///
     /// If the UNSUBSCRIBE names only the destination, call [`Planner::forget`] and perform an

@@ -128,7 +128,7 @@ impl ErrorFrame {
         line.trim_start_matches(WHITESPACE).into()
     }
 
-    /// Lists the versions available on this connection. A WebSocket subprotocol allows only one.
+    /// Lists the versions available on this connection. A `subprotocol` allows only one.
     fn unsupported_version(
         error: &ProtocolError,
         available: VersionSet,

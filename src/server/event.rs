@@ -226,7 +226,7 @@ impl SendFrame {
 }
 
 /// A validated SUBSCRIBE frame. On 1.1 and 1.2 it has an `id` that no other active subscription
-/// uses.
+/// uses, unless the server [accepts a missing one](super::ServerConfig::accept_missing_subscription_id).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscribeFrame {
     pub(super) frame: Frame,

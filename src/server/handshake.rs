@@ -32,12 +32,7 @@ impl<I: Instant, T> Server<I, T> {
             frame.header(name::ACCEPT_VERSION).as_deref(),
             dialect.empty_accept_version,
         );
-        let common = theirs.intersection(self.available_versions).highest();
-        let version = common.ok_or(ProtocolError::NoCommonVersion {
-            offered: theirs,
-            available: self.available_versions,
-            subprotocol: self.subprotocol,
-        })?;
+        let version = self.negotiate(theirs)?;
         if self.ignores_blank_body && frame.body().iter().copied().all(text::is_line_ending) {
             frame.drop_body();
         }
@@ -64,6 +59,26 @@ impl<I: Instant, T> Server<I, T> {
         let escapes = dialect.connect_escapes;
         let frame = ConnectFrame { frame, version, heart_beat, escapes };
         Ok(Event::Connect { frame, responder: ConnectResponder { owner: self.identity.owner() } })
+    }
+
+    /// Chooses the session's version among those that CONNECT offers.
+    fn negotiate(&self, offered: VersionSet) -> Result<Version, ProtocolError> {
+        let common = offered.intersection(self.versions);
+        match self.subprotocol {
+            Some(version) if common.contains(version) => Ok(version),
+            Some(version) if !self.accepts_subprotocol_mismatch => {
+                Err(ProtocolError::NoCommonVersion {
+                    offered,
+                    available: self.versions.intersection(version.into()),
+                    subprotocol: Some(version),
+                })
+            }
+            _ => common.highest().ok_or(ProtocolError::NoCommonVersion {
+                offered,
+                available: self.versions,
+                subprotocol: None,
+            }),
+        }
     }
 
     /// Accepts the client by queueing CONNECTED. This starts the heart-beats and resumes reading.

@@ -163,9 +163,12 @@ impl<I: Instant, T> Server<I, T> {
         check_destination(frame)?;
         let destination = SharedStr::new(&required(frame, name::DESTINATION)?);
         let id = frame.headers().find(name::ID);
-        let is_empty = id.is_some_and(|id| id.raw_value().is_empty());
-        let is_missing = id.is_none() || (is_empty && !dialect.empty_subscription_id.accepts());
-        if is_missing && version != Version::V1_0 {
+        let is_accepted = match id {
+            Some(id) => !id.raw_value().is_empty() || dialect.empty_subscription_id.accepts(),
+            // A 1.1 ACK needs the id to identify its message.
+            None => self.accepts_missing_subscription_id && version == Version::V1_2,
+        };
+        if !is_accepted && version != Version::V1_0 {
             return Err(missing(frame, name::ID));
         }
         let ack_mode = match header(frame, name::ACK) {
@@ -202,7 +205,16 @@ impl<I: Instant, T> Server<I, T> {
                 let destination = required(frame, name::DESTINATION)?;
                 (all.by_destination(&destination), all.remembers_destination(&destination))
             }
-            (None, _) => return Err(missing(frame, name::ID)),
+            // After 1.0, this finds only a subscription without an id. A repeat is refused, because
+            // the client may mean one with an id, which would keep consuming.
+            (None, _) => {
+                let destination = header(frame, name::DESTINATION);
+                let active = destination.and_then(|destination| all.by_destination(&destination));
+                if active.is_none() {
+                    return Err(missing(frame, name::ID));
+                }
+                (active, false)
+            }
         };
         let accepts_repeat = self.dialect.unsubscribe_of_ended.accepts();
         let subscription = match active {

@@ -1,4 +1,4 @@
-//! A session's subscriptions, indexed by handle, by the client's id and, on 1.0, by destination.
+//! A session's subscriptions, indexed by handle, by the client's id and by destination.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -44,8 +44,8 @@ pub(super) struct Subscriptions {
     owner: Owner,
     slots: Slots<SubscriptionRecord>,
     by_id: BTreeMap<SharedStr, Index>,
-    /// The subscriptions sorted by destination, then by age. Used only on 1.0, where UNSUBSCRIBE
-    /// may name the destination.
+    /// The subscriptions that UNSUBSCRIBE may name by destination: all on 1.0, and otherwise those
+    /// without an id. They are sorted by destination, then by age.
     by_destination: Vec<Index>,
     /// The number of subscriptions created so far.
     created: u64,
@@ -71,7 +71,7 @@ pub(super) struct SubscriptionRecord {
 pub(super) enum Name {
     /// The id that the client gave.
     Given(WireId),
-    /// `auto-N`, for a 1.0 subscription without an id.
+    /// `auto-N`, for a subscription without an id.
     Numbered(u64),
 }
 
@@ -135,7 +135,7 @@ impl Subscriptions {
         Some(handle)
     }
 
-    /// Adds a subscription without an id, which only 1.0 has.
+    /// Adds a subscription without an id. In any version, it is indexed as on 1.0.
     pub(super) fn insert_without_id(
         &mut self,
         destination: SharedStr,
@@ -206,7 +206,7 @@ impl Subscriptions {
         Some(self.indexed(*self.by_id.get(id)?)?.handle)
     }
 
-    /// Finds the oldest active subscription to `destination` (1.0 only).
+    /// Finds the oldest active subscription to `destination`. After 1.0, it must have no id.
     pub(super) fn by_destination(&self, destination: &str) -> Option<SubscriptionId> {
         let index = *self.by_destination.get(self.position(destination, 0))?;
         let subscription = self.indexed(index)?;

@@ -17,6 +17,7 @@ mod known_pitfalls;
 mod late_acknowledgements;
 mod late_drivers;
 mod limits;
+mod missing_ids;
 mod negotiation;
 mod open_subscription;
 mod other_sessions;

@@ -100,6 +100,48 @@ fn subprotocol_mismatch_error_names_the_allowed_version_and_the_reason() {
     assert_eq!(connect(&config, "accept-version:1.0,1.2\n"), Err(error), "no version at all");
 }
 
+/// requirement W-013
+#[test]
+fn accepted_subprotocol_mismatch_falls_back_to_the_highest_common_version() {
+    let older = VersionSet::of(&[V1_0, V1_1]);
+    for dialect in PRESETS {
+        for (versions, subprotocol, accept, version) in [
+            (VersionSet::ALL, V1_2, "accept-version:1.1,1.0\n", V1_1),
+            (VersionSet::ALL, V1_2, "accept-version:1.0\n", V1_0),
+            (VersionSet::ALL, V1_2, "", V1_0),
+            (VersionSet::ALL, V1_1, "accept-version:1.0,1.2\n", V1_2),
+            (older, V1_0, "accept-version:1.1,1.2\n", V1_1),
+            (older, V1_2, "accept-version:1.1,1.2\n", V1_1),
+        ] {
+            let config = with_dialect(dialect).versions(versions).subprotocol(subprotocol);
+            let lines = format!("{accept}host:h\n");
+            assert!(connect(&config, &lines).is_err(), "{subprotocol} {accept}");
+            let config = config.accept_subprotocol_mismatch();
+            assert_eq!(connect(&config, &lines), Ok(version), "{subprotocol} {accept}");
+        }
+    }
+}
+
+#[test]
+fn offered_subprotocol_wins_even_if_a_mismatch_is_accepted() {
+    for version in Version::ALL {
+        let config = ServerConfig::new().accept_subprotocol_mismatch().subprotocol(version);
+        assert_eq!(connect(&config, "accept-version:1.0,1.1,1.2\n"), Ok(version));
+    }
+}
+
+#[test]
+fn error_lists_every_version_if_a_subprotocol_mismatch_is_accepted() {
+    let config = ServerConfig::new().versions(VersionSet::of(&[V1_1, V1_2]));
+    let expected = unsupported("1.1,1.2", "Supported versions are 1.1, 1.2\n");
+    for subprotocol in Version::ALL {
+        let config = config.clone().subprotocol(subprotocol).accept_subprotocol_mismatch();
+        for lines in ["", "accept-version:1.0\n", "accept-version:3.0\n"] {
+            assert_eq!(connect(&config, lines), expected, "{subprotocol} {lines}");
+        }
+    }
+}
+
 /// requirements C-006, C-009, C-036
 #[test]
 fn the_application_sees_the_whole_connect() {

@@ -147,10 +147,10 @@ pub enum ProtocolError {
     NoCommonVersion {
         /// The versions that the client offered, excluding unknown ones.
         offered: VersionSet,
-        /// The server's configured versions, restricted to the WebSocket subprotocol if there is
-        /// one.
+        /// The server's configured versions, restricted to `subprotocol` if that is set.
         available: VersionSet,
-        /// The version of the WebSocket subprotocol, if one was agreed.
+        /// The version of the WebSocket subprotocol, if one was agreed and the server does not
+        /// [accept a mismatch](crate::ServerConfig::accept_subprotocol_mismatch).
         subprotocol: Option<Version>,
     },
     /// The broker chose a version that was not offered.

@@ -32,7 +32,8 @@ const ACK_IDS: [Option<&str>; 4] = [None, None, Some("0"), Some("a2-1")];
 pub fn run(input: &[u8]) {
     let Some((switches, input)) = input.split_first() else { return };
     let Some((mut choices, bytes)) = Choices::and_data(input) else { return };
-    let [unescapes, adds_eol, has_prefix, has_subprotocol] = bits(*switches);
+    let [unescapes, adds_eol, has_prefix, has_subprotocol, accepts_mismatch, accepts_missing_id] =
+        bits(*switches);
     let mut dialect = choices.pick(&[Dialect::LENIENT, Dialect::SPEC, Dialect::KUBEMQ]);
     if unescapes {
         dialect.connect_escapes = ConnectEscapes::Unescape;
@@ -49,19 +50,28 @@ pub fn run(input: &[u8]) {
     if has_prefix {
         config = config.message_id_prefix("p:");
     }
-    if has_subprotocol {
-        config = config.subprotocol(Version::V1_1);
-        versions = Version::V1_1.into();
+    let subprotocol = has_subprotocol.then_some(Version::V1_1);
+    config = config.subprotocol(subprotocol);
+    if accepts_mismatch {
+        config = config.accept_subprotocol_mismatch();
+    } else if let Some(version) = subprotocol {
+        versions = version.into();
+    }
+    if accepts_missing_id {
+        config = config.accept_missing_subscription_id();
     }
     let frame_end = if adds_eol { FrameEnd::NulAndEol } else { FrameEnd::Nul };
     let mut broker = Broker {
         server: Server::new(config.frame_end(frame_end), Duration::ZERO),
         versions,
+        subprotocol,
+        accepts_missing_id,
         connect_escapes: dialect.connect_escapes,
         network: Network::new(frame_end, Duration::ZERO),
         login: None,
         pending: Vec::new(),
         subscriptions: Vec::new(),
+        without_id: BTreeSet::new(),
         unsettled: BTreeSet::new(),
         delivered: 0,
         is_closed: false,
@@ -121,12 +131,16 @@ fn small_limits() -> Limits {
 struct Broker {
     server: Server<Duration, u64>,
     versions: VersionSet,
+    subprotocol: Option<Version>,
+    accepts_missing_id: bool,
     connect_escapes: ConnectEscapes,
     network: Network,
     /// The login, once the application has repeated it in its reply to CONNECT.
     login: Option<String>,
     pending: Vec<Responder>,
     subscriptions: Vec<SubscriptionId>,
+    /// The subscriptions whose SUBSCRIBE had no `id`, although the version requires it.
+    without_id: BTreeSet<SubscriptionId>,
     /// The values of the deliveries that are not settled yet.
     unsettled: BTreeSet<u64>,
     delivered: u64,
@@ -153,10 +167,18 @@ impl Broker {
                 assert_eq!(Some(frame.destination()), frame.header("destination"));
                 let mode = frame.header("ack").map_or(AckMode::Auto, |mode| mode.parse().unwrap());
                 assert_eq!(frame.ack_mode(), mode);
+                if self.lacks_required_id(frame.as_frame()) {
+                    assert!(self.accepts_missing_id);
+                    assert_eq!(self.server.version(), Some(Version::V1_2));
+                    self.without_id.insert(frame.subscription());
+                }
                 self.subscriptions.push(frame.subscription());
                 self.answer(choices, responder);
             }
             Event::Unsubscribe { frame, responder } => {
+                if self.lacks_required_id(frame.as_frame()) {
+                    assert!(self.without_id.remove(&frame.subscription()));
+                }
                 let released = self.server.release(frame.subscription());
                 self.settle(released);
                 self.answer(choices, responder);
@@ -192,13 +214,18 @@ impl Broker {
         }
     }
 
+    fn lacks_required_id(&self, frame: &Frame) -> bool {
+        frame.header("id").is_none() && self.server.version() != Some(Version::V1_0)
+    }
+
     fn connect(
         &mut self,
         choices: &mut Choices<'_>,
         frame: &ConnectFrame,
         responder: ConnectResponder,
     ) {
-        assert_eq!(Some(frame.version()), highest_common(frame, self.versions));
+        let preferred = self.subprotocol.and_then(|version| highest_common(frame, version.into()));
+        assert_eq!(Some(frame.version()), preferred.or(highest_common(frame, self.versions)));
         check_credentials(frame, self.connect_escapes);
         let login = self.login.insert(frame.login().unwrap_or_default().into()).as_str();
         let error = ErrorResponse::new(login).explanation(login).header(USER_NAME, login);
