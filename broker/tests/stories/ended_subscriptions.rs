@@ -167,20 +167,61 @@ async fn message_is_kept_for_a_third_partys_backend() {
     assert_kept_until_ack(&start_with_backend(Config::default(), backend).await, "").await;
 }
 
-#[tokio::test]
-async fn message_is_kept_on_rabbitmq_beside_more_than_5000_others() {
-    let is_in_memory = std::env::var_os("STOMP_BROKER_AMQP").is_none();
-    let broker = start().await;
-    let mut wire = connect(&broker).await;
-    wire.request(&subscribe(1, "/topic/b", "prefetch-count:0\n")).await;
-    for (added, expected) in [(5000, 5000), (1, if is_in_memory { 5001 } else { 5002 })] {
-        wire.send(&"SEND\ndestination:/topic/b\n\n\0".repeat(added)).await;
-        for _ in 0..added {
-            wire.receive().await;
+/// Starts a topic subscription without a prefetch limit, and returns its first `count` messages.
+async fn receive_many(wire: &mut Wire, id: u32, count: usize) -> Vec<String> {
+    let topic = format!("/topic/{id}");
+    wire.request(&subscribe(id, &topic, "prefetch-count:0\n")).await;
+    let mut messages = Vec::new();
+    while messages.len() < count {
+        let batch = (count - messages.len()).min(1000);
+        wire.send(&format!("SEND\ndestination:{topic}\n\n\0").repeat(batch)).await;
+        for _ in 0..batch {
+            messages.push(wire.receive().await);
         }
-        receive_one(&mut wire, "/topic/a", "").await;
+    }
+    messages
+}
+
+#[tokio::test]
+async fn messages_are_kept_on_rabbitmq_if_the_session_has_more_than_6000() {
+    let is_in_memory = std::env::var_os("STOMP_BROKER_AMQP").is_none();
+    for (own, others, left_on_rabbitmq) in
+        [(1, 5999, 5999), (1, 6000, 6001), (6000, 0, 0), (6001, 0, 6001)]
+    {
+        let broker = start().await;
+        let mut wire = connect(&broker).await;
+        receive_many(&mut wire, 1, others).await;
+        receive_many(&mut wire, 0, own).await;
         wire.request(UNSUBSCRIBE).await;
-        assert_eq!(unacknowledged(&broker).await, expected);
+        let left = if is_in_memory { others } else { left_on_rabbitmq };
+        assert_eq!(unacknowledged(&broker).await, left as u64, "{own} beside {others}");
+        wire.request("DISCONNECT\nreceipt:r\n\n\0").await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn send_after_unsubscribe_with_60000_messages_is_not_lost() {
+    for commits in [true, false] {
+        let broker = start().await;
+        let mut wire = connect(&broker).await;
+        let messages = receive_many(&mut wire, 0, 60_000).await;
+        wire.send("BEGIN\ntransaction:t\n\n\0").await;
+        // The transaction holds the older half, which makes each ACK of a newer message slow in RabbitMQ.
+        wire.request(&settle("ACK", &messages[30_000], "transaction:t\n")).await;
+        wire.request(UNSUBSCRIBE).await;
+        if commits {
+            wire.send("SEND\ndestination:/queue/a\ntransaction:t\n\nlast\0").await;
+            wire.request("COMMIT\ntransaction:t\nreceipt:r\n\n\0").await;
+        } else {
+            wire.send("SEND\ndestination:/queue/a\n\nlast\0").await;
+        }
+        wire.close().await;
+
+        let mut receiver = connect(&broker).await;
+        receiver.request(&subscribe(0, "/queue/a", "")).await;
+        assert!(receiver.receive().await.ends_with("\n\nlast"), "commits: {commits}");
+        receiver.request("DISCONNECT\nreceipt:r\n\n\0").await;
     }
 }
 

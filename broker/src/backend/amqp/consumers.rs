@@ -94,10 +94,9 @@ impl Consumers {
         Leftovers { unacked: unacked.map(|(tag, _)| (*tag, number)).collect(), unsent }
     }
 
-    /// Counts the unacknowledged messages of all other consumers, including those that have ended.
-    pub(super) fn unacked_of_others(&self, tag: &ConsumerTag) -> usize {
-        let number = self.number(tag);
-        self.taken.unacked.values().filter(|consumer| Some(**consumer) != number).count()
+    /// Counts the unacknowledged messages of all consumers, including those that have ended.
+    pub(super) fn unacked(&self) -> usize {
+        self.taken.unacked.len()
     }
 
     pub(super) fn settle(&mut self, deliveries: &[Token]) {

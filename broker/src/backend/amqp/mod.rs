@@ -54,10 +54,10 @@ pub use config::{Amqp, AmqpLimits, HostHeader};
 const MAX_IN_FLIGHT: usize = 256;
 /// The size of the requests in flight, headers and arguments included, at which polling stops.
 const MAX_BYTES: usize = 1 << 20;
-/// The most unacknowledged messages of other subscriptions with which those of a deleted queue are
+/// The most unacknowledged messages of the whole session with which those of a deleted queue are
 /// still freed. RabbitMQ's time for each ACK grows with the channel's older deliveries, so with tens
 /// of thousands, the session's next request could time out.
-const MAX_UNACKED_AT_RELEASE: usize = 5000;
+const MAX_UNACKED_AT_RELEASE: usize = 6000;
 /// How many times per consumer timeout the waiting messages are checked. A message is acknowledged
 /// by its second check.
 const CHECKS_PER_TIMEOUT: u32 = 4;
@@ -191,8 +191,8 @@ impl Channel for AmqpChannel {
         self.send_settlement(outcome, deliveries);
     }
 
-    fn allows_early_release(&self, consumer: &ConsumerTag) -> bool {
-        self.consumers.unacked_of_others(consumer) <= MAX_UNACKED_AT_RELEASE
+    fn allows_early_release(&self, _consumer: &ConsumerTag) -> bool {
+        self.consumers.unacked() <= MAX_UNACKED_AT_RELEASE
     }
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
