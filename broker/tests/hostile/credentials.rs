@@ -63,7 +63,7 @@ const AFTER_LOGIN: &[(&str, &str)] = &[
         "SEND\ndestination:/queue/a\npasscode:SECRET\ntransaction:t\n\n\0",
         "ERROR no such transaction",
     ),
-    ("SUBSCRIBE\ndestination:/queue/a\npasscode:SECRET\n\n\0", "ERROR invalid subscription"),
+    ("SUBSCRIBE\nid:0\npasscode:SECRET\n\n\0", "ERROR missing destination"),
     ("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:SECRET\n\n\0", "ERROR invalid ack"),
     (
         "SUBSCRIBE\nid:0\ndestination:/queue/a\nprefetch-count:SECRET\n\n\0",

@@ -43,6 +43,7 @@ mod large_transactions;
 mod load;
 mod logins;
 mod messages;
+mod missing_ids;
 mod mixed_versions;
 mod presets;
 mod pressure;

@@ -50,6 +50,7 @@ CLIENTS = (
     ),
     _python("aiostomp", "aiostomp_client.py", {"tcp": ("1.1",)}),
     _node("stompjs", "stompjs.js", {"tcp": ALL, "ws": AND_ANY}, is_quick=True),
+    _node("stompjs-mismatch", "stompjs_mismatch.js", {"ws": ("1.0", "1.1")}, is_quick=True),
     _node("stompit", "stompit.js", {"tcp": ALL}),
     _node("webstomp", "webstomp.js", {"ws": ALL}),
     Client(

@@ -6,6 +6,7 @@ use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
 
 use crate::support::{TestBroker, Wire, header, start_with_config};
+use crate::websocket_client::Socket;
 
 const MANUAL: &str = include_str!("../../../../docs/broker.md");
 
@@ -29,6 +30,9 @@ async fn manual_table_matches_each_dialect_and_scheme() {
                 ack_header_in_auto_mode(&broker).await,
                 second_ack(&broker).await,
                 line_ending_as_subscribe_body(&broker).await,
+                subscribe_without_id(&broker, Version::V1_1).await,
+                subscribe_without_id(&broker, Version::V1_2).await,
+                subprotocol_mismatch(&broker).await,
             ];
             let scheme_cells = [
                 destination_without_prefix(&broker).await,
@@ -137,6 +141,23 @@ async fn line_ending_as_subscribe_body(broker: &TestBroker) -> String {
     accepted_or_error(
         &reply_command(&mut wire, "SUBSCRIBE\nid:0\ndestination:/topic/a\nreceipt:r\n\n\n\0").await,
     )
+}
+
+async fn subscribe_without_id(broker: &TestBroker, version: Version) -> String {
+    let mut wire = connected(broker, version).await;
+    let subscribe = "SUBSCRIBE\ndestination:/topic/a\nreceipt:r\n\n\0";
+    accepted_or_error(&reply_command(&mut wire, subscribe).await)
+}
+
+async fn subprotocol_mismatch(broker: &TestBroker) -> String {
+    let mut socket = Socket::open(broker.ws, &["v12.stomp, v11.stomp, v10.stomp"]).await;
+    socket.send("CONNECT\naccept-version:1.0,1.1\nhost:h\n\n\0").await;
+    let answer = socket.text().await;
+    if answer.starts_with("ERROR\n") {
+        "ERROR".into()
+    } else {
+        format!("negotiates {}", header(&answer, "version").unwrap())
+    }
 }
 
 async fn destination_without_prefix(broker: &TestBroker) -> String {

@@ -12,8 +12,9 @@ const STORY = {
 };
 
 // `socket` makes a socket for a list of subprotocols; `offered` are versions, the best one last;
-// `report` gets the lines of the story.
-async function stompjsStory({ Client, Versions, socket, offered, queue, report }) {
+// `report` gets the lines of the story. `selected` is the expected subprotocol, if it is not that
+// of the best version.
+async function stompjsStory({ Client, Versions, socket, offered, queue, report, selected }) {
   const version = offered.at(-1);
   const ok = (...features) => features.forEach((feature) => report(`ok ${feature}`));
   const lacks = (feature, reason) => report(`not ${feature}: ${reason}`);
@@ -64,7 +65,7 @@ async function stompjsStory({ Client, Versions, socket, offered, queue, report }
   equal(client.connectedVersion, version);
   // A TCP socket has none.
   const { protocol } = client.webSocket;
-  if (protocol !== undefined) equal(protocol, `v${version.replace('.', '')}.stomp`);
+  if (protocol !== undefined) equal(protocol, selected ?? `v${version.replace('.', '')}.stomp`);
   ok('connect');
 
   const subscribed = receipt('subscribed');

@@ -33,9 +33,9 @@ const why = {
 };
 
 // Exports do not let the manifest of every package through, its file can be read all the same.
-const peer = (name) => {
+const peer = (name, suffix = '') => {
   const manifest = path.join(process.env.NODE_PATH, name, 'package.json');
-  console.log(`peer ${name} ${JSON.parse(readFileSync(manifest, 'utf8')).version}`);
+  console.log(`peer ${name} ${JSON.parse(readFileSync(manifest, 'utf8')).version}${suffix}`);
 };
 
 const ok = (...features) => features.forEach((feature) => console.log(`ok ${feature}`));
