@@ -226,7 +226,8 @@ impl SendFrame {
 }
 
 /// A validated SUBSCRIBE frame. On 1.1 and 1.2 it has an `id` that no other active subscription
-/// uses, unless the server [accepts a missing one](super::ServerConfig::accept_missing_subscription_id).
+/// uses. On 1.2, `id` can be absent if the server
+/// [accepts that](super::ServerConfig::accept_missing_subscription_id).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscribeFrame {
     pub(super) frame: Frame,
