@@ -191,10 +191,12 @@ async fn messages_are_kept_on_rabbitmq_if_the_session_has_more_than_6000() {
         let broker = start().await;
         let mut wire = connect(&broker).await;
         receive_many(&mut wire, 1, others).await;
-        receive_many(&mut wire, 0, own).await;
+        let messages = receive_many(&mut wire, 0, own).await;
         wire.request(UNSUBSCRIBE).await;
         let left = if is_in_memory { others } else { left_on_rabbitmq };
         assert_eq!(unacknowledged(&broker).await, left as u64, "{own} beside {others}");
+        wire.request(&settle("ACK", messages.last().unwrap(), "")).await;
+        assert_eq!(unacknowledged(&broker).await, others as u64, "{own} beside {others}");
         wire.request("DISCONNECT\nreceipt:r\n\n\0").await;
     }
 }
