@@ -7,7 +7,7 @@ use super::proto::server::{
     AckFrame, ConnectResponse, Delivery, Dialect, ErrorResponse, Event, FrameEnd, Responder,
     SendFrame, SubscriptionId, TransactionOperation, UnackedDelivery,
 };
-use super::proto::{Limits, Server, ServerConfig};
+use super::proto::{Limits, Server, ServerConfig, Version};
 use crate::input::{self, DESTINATIONS, HEART_BEATS, IDS, recent};
 use crate::script::Script;
 
@@ -52,6 +52,15 @@ fn config(script: &mut Script) -> ServerConfig {
     let mut config = ServerConfig::new().limits(limits).dialect(dialect).frame_end(frame_end);
     if script.one_in(4) {
         config = config.ignore_blank_body();
+    }
+    if script.one_in(4) {
+        config = config.accept_missing_subscription_id();
+    }
+    if script.one_in(8) {
+        config = config.subprotocol(script.pick(&Version::ALL));
+    }
+    if script.one_in(2) {
+        config = config.accept_subprotocol_mismatch();
     }
     if script.one_in(20) {
         script.log("message_id_prefix", "prefix-");
