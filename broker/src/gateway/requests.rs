@@ -197,21 +197,33 @@ impl<C: Channel> Bridge<C> {
             Ok(plan) => {
                 self.submit(server, vec![Job::Carry { plan, message: None }], responder);
                 if frees_messages {
-                    // RabbitMQ's channel keeps track of a delivery even after its queue is gone.
-                    let released = server.release(frame.subscription());
-                    self.channel.settle(Outcome::Consumed, tokens(released));
+                    self.release(server, frame.subscription());
                 }
             }
             Err(error) => self.fail(server, responder, refuse(&self.session, &error)),
         }
     }
 
-    /// Records the end of a subscription, and returns whether to free its unacknowledged messages.
+    /// Records the end of a subscription, and returns whether to free its unacknowledged messages now.
     fn leave_private_queue(&mut self, subscription: SubscriptionId) -> bool {
         let Some(queues) = &mut self.private_queues else { return false };
         let is_deleted = queues.unsubscribe(subscription);
+        if !is_deleted {
+            return false;
+        }
         let Some(consumer) = self.consumers.get(&subscription) else { return false };
-        is_deleted && self.channel.allows_early_release(consumer)
+        if self.channel.allows_early_release(consumer) {
+            return true;
+        }
+        self.channel.release_later(consumer, subscription);
+        false
+    }
+
+    /// Frees the unacknowledged messages of a subscription whose queue is deleted.
+    pub(super) fn release(&mut self, server: &mut Server<C>, subscription: SubscriptionId) {
+        // The channel keeps track of a delivery even after its queue is gone.
+        let released = server.release(subscription);
+        self.channel.settle(Outcome::Consumed, tokens(released));
     }
 
     /// Plans an UNSUBSCRIBE. In STOMP 1.0 it may name a subscription that has an id by its

@@ -11,7 +11,9 @@ use stomp_proto::client::SubscribeRequest;
 use tokio::time::{sleep, timeout};
 
 use crate::amqp::{rabbitmqctl, start, uri};
+use crate::amqp_deleted_queues::MANY;
 use crate::amqp_promises::{connected, declare, receive_acks, send_jobs, subscribe_frame, text};
+use crate::ended_subscriptions::{UNSUBSCRIBE, receive_many};
 use crate::support::{
     QUIET, TestBroker, Wire, body, delete_queues, header, is_redelivered, start_with_backend,
 };
@@ -50,15 +52,18 @@ async fn alarm_delays_sends_without_reporting_them_as_failed() {
     peer.expect_silence().await;
 }
 
+/// Sets two times in milliseconds. RabbitMQ reads the timeout when a channel opens, and the interval at
+/// each tick.
+async fn set_consumer_timeout(timeout: u32, tick: u32) {
+    rabbitmqctl(&format!(
+        "eval 'application:set_env([{{rabbit, [{{consumer_timeout, {timeout}}}, {{channel_tick_interval, {tick}}}]}}]).'"
+    ))
+    .await;
+}
+
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn paused_auto_subscriber_survives_the_consumer_timeout() {
-    let set_timeout = async |timeout: u32, tick: u32| {
-        rabbitmqctl(&format!(
-            "eval 'application:set_env([{{rabbit, [{{consumer_timeout, {timeout}}}, {{channel_tick_interval, {tick}}}]}}]).'"
-        ))
-        .await;
-    };
     let broker = start_with(|amqp| amqp.consumer_timeout(Duration::from_secs(1))).await;
     let mut sender = broker.client().await;
     // These exceed the socket buffers, so some must wait in the broker.
@@ -66,12 +71,11 @@ async fn paused_auto_subscriber_survives_the_consumer_timeout() {
     for body in &bodies {
         sender.send("/queue/a", body).await;
     }
-    // RabbitMQ reads the timeout when a channel opens, and the interval at each tick.
-    set_timeout(4000, 200).await;
+    set_consumer_timeout(4000, 200).await;
     let mut paused = broker.client().await;
     paused.subscribe(SubscribeRequest::new("/queue/a")).await;
     sleep(Duration::from_secs(5)).await;
-    set_timeout(1_800_000, 60_000).await;
+    set_consumer_timeout(1_800_000, 60_000).await;
     for expected in &bodies {
         let message = paused.message().await;
         assert_eq!((body(&message).trim(), is_redelivered(&message)), (expected.trim(), false));
@@ -79,6 +83,23 @@ async fn paused_auto_subscriber_survives_the_consumer_timeout() {
     paused.disconnect().await;
     sender.subscribe(SubscribeRequest::new("/queue/a")).await;
     sender.expect_silence().await;
+}
+
+/// Only RabbitMQ 4.2 and earlier apply the timeout to these messages.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn session_that_leaves_many_messages_survives_the_consumer_timeout() {
+    let broker = start().await;
+    // The test triggers the check itself, so that it does not matter how long the messages take.
+    set_consumer_timeout(1, 600_000).await;
+    let mut wire = connected(&broker).await;
+    set_consumer_timeout(1_800_000, 60_000).await;
+    receive_many(&mut wire, 0, MANY).await;
+    wire.request(UNSUBSCRIBE).await;
+    let send = "SEND\ndestination:/topic/a\nreceipt:r\n\n\0";
+    wire.request(send).await;
+    rabbitmqctl("eval '[Channel ! tick || Channel <- rabbit_channel:list_local()].'").await;
+    wire.request(send).await;
 }
 
 /// Sends `frames` and DISCONNECT while quorum queues can commit nothing, as on a slow disk.

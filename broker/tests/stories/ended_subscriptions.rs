@@ -14,18 +14,18 @@ use crate::support::{
     start_with_scheme,
 };
 
-const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0";
+pub(crate) const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0";
 
 async fn connect(broker: &TestBroker) -> Wire {
     broker.wire().await.connected(Version::V1_2).await
 }
 
-fn subscribe(id: u32, destination: &str, headers: &str) -> String {
+pub(crate) fn subscribe(id: u32, destination: &str, headers: &str) -> String {
     format!("SUBSCRIBE\nid:{id}\ndestination:{destination}\nack:client\n{headers}receipt:r\n\n\0")
 }
 
 /// Starts the subscription `0`, and returns its first message.
-async fn receive_one(wire: &mut Wire, destination: &str, headers: &str) -> String {
+pub(crate) async fn receive_one(wire: &mut Wire, destination: &str, headers: &str) -> String {
     wire.request(&subscribe(0, destination, headers)).await;
     wire.send(&format!("SEND\ndestination:{destination}\n\n\0")).await;
     let message = wire.receive().await;
@@ -34,14 +34,14 @@ async fn receive_one(wire: &mut Wire, destination: &str, headers: &str) -> Strin
 }
 
 /// Returns an ACK or NACK for any version.
-fn settle(command: &str, message: &str, headers: &str) -> String {
+pub(crate) fn settle(command: &str, message: &str, headers: &str) -> String {
     let id = header(message, "ack").unwrap_or_default();
     let message_id = header(message, "message-id").unwrap();
     format!("{command}\nid:{id}\nsubscription:0\nmessage-id:{message_id}\n{headers}receipt:r\n\n\0")
 }
 
 /// Returns how many messages count towards the limit of the broker's only session.
-async fn unacknowledged(broker: &TestBroker) -> u64 {
+pub(crate) async fn unacknowledged(broker: &TestBroker) -> u64 {
     get(broker, "/connections").await["connections"][0]["unacknowledged"].as_u64().unwrap()
 }
 
@@ -168,7 +168,7 @@ async fn message_is_kept_for_a_third_partys_backend() {
 }
 
 /// Starts a topic subscription without a prefetch limit, and returns its first `count` messages.
-async fn receive_many(wire: &mut Wire, id: u32, count: usize) -> Vec<String> {
+pub(crate) async fn receive_many(wire: &mut Wire, id: u32, count: usize) -> Vec<String> {
     let topic = format!("/topic/{id}");
     wire.request(&subscribe(id, &topic, "prefetch-count:0\n")).await;
     let mut messages = Vec::new();
@@ -183,10 +183,10 @@ async fn receive_many(wire: &mut Wire, id: u32, count: usize) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn messages_are_kept_on_rabbitmq_if_the_session_has_more_than_6000() {
+async fn messages_after_older_ones_are_kept_on_rabbitmq_if_the_session_has_more_than_6000() {
     let is_in_memory = std::env::var_os("STOMP_BROKER_AMQP").is_none();
     for (own, others, left_on_rabbitmq) in
-        [(1, 5999, 5999), (1, 6000, 6001), (6000, 0, 0), (6001, 0, 6001)]
+        [(1, 5999, 5999), (1, 6000, 6001), (6000, 0, 0), (6001, 0, 0), (6000, 1, 6001)]
     {
         let broker = start().await;
         let mut wire = connect(&broker).await;

@@ -14,6 +14,7 @@ mod access_options;
 mod admin;
 mod amqp;
 mod amqp_connection;
+mod amqp_deleted_queues;
 mod amqp_frame_max;
 mod amqp_frames;
 mod amqp_hosts;

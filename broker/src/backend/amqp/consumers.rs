@@ -14,6 +14,7 @@ use lapin::Consumer;
 use lapin::message::Delivery;
 use stomp_proto::destination::ConsumerTag;
 use stomp_proto::frame::AckMode;
+use stomp_proto::server::SubscriptionId;
 use tokio_stream::StreamMap;
 
 use super::message::{Token, notice};
@@ -58,11 +59,18 @@ impl Started {
     }
 }
 
+struct LiveConsumer {
+    number: ConsumerNumber,
+    mode: AckMode,
+    /// The subscription to release once the consumer's queue is deleted and its deliveries are cleared.
+    release: Option<SubscriptionId>,
+}
+
 /// The consumers of a session.
 #[derive(Default)]
 pub(super) struct Consumers {
     /// The consumers that were requested and not cancelled.
-    live: BTreeMap<ConsumerTag, (ConsumerNumber, AckMode)>,
+    live: BTreeMap<ConsumerTag, LiveConsumer>,
     streams: StreamMap<ConsumerNumber, BoxStream<'static, Arrival>>,
     /// Messages in `auto` mode that were taken out of their streams to prevent a consumer timeout.
     waiting: VecDeque<(Arrival, Token)>,
@@ -73,19 +81,31 @@ pub(super) struct Consumers {
 impl Consumers {
     /// Records a consumer before RabbitMQ confirms it.
     pub(super) fn register(&mut self, tag: ConsumerTag, number: ConsumerNumber, mode: AckMode) {
-        self.live.insert(tag, (number, mode));
+        self.live.insert(tag, LiveConsumer { number, mode, release: None });
+    }
+
+    pub(super) fn release_later(&mut self, tag: &ConsumerTag, subscription: SubscriptionId) {
+        if let Some(consumer) = self.live.get_mut(tag) {
+            consumer.release = Some(subscription);
+        }
+    }
+
+    pub(super) fn subscription_to_release(&self, tag: &ConsumerTag) -> Option<SubscriptionId> {
+        self.live.get(tag)?.release
     }
 
     /// Starts reading a confirmed consumer, unless the client has unsubscribed in the meantime.
     pub(super) fn start(&mut self, Started { number, tag, arrivals }: Started) {
-        if self.live.get(&tag).is_some_and(|(asked, _)| *asked == number) {
+        if self.number(&tag) == Some(number) {
             self.streams.insert(number, arrivals);
         }
     }
 
     /// Ends a consumer and returns its unsettled messages. The task collects those still in its stream.
     pub(super) fn end(&mut self, tag: &ConsumerTag) -> Leftovers {
-        let Some((number, _)) = self.live.remove(tag) else { return Leftovers::default() };
+        let Some(LiveConsumer { number, .. }) = self.live.remove(tag) else {
+            return Leftovers::default();
+        };
         self.streams.remove(&number);
         let waiting = self.waiting.iter().filter(|((consumer, _), _)| consumer == tag);
         let unsent = waiting.filter_map(|(_, token)| Some((token.0?, number))).collect();
@@ -135,7 +155,7 @@ impl Consumers {
     }
 
     fn number(&self, tag: &ConsumerTag) -> Option<ConsumerNumber> {
-        self.live.get(tag).map(|(number, _)| *number)
+        self.live.get(tag).map(|consumer| consumer.number)
     }
 
     /// Waits for the next message or the cancellation of a consumer. Cancel-safe.
@@ -172,7 +192,8 @@ impl Consumers {
             }
         }
         for (number, stream) in self.streams.iter_mut() {
-            if !self.live.values().any(|live| *live == (*number, AckMode::Auto)) {
+            if !self.live.values().any(|live| live.number == *number && live.mode == AckMode::Auto)
+            {
                 continue;
             }
             while let Some(Some(arrival)) = stream.next().now_or_never() {

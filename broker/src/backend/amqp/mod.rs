@@ -20,6 +20,7 @@ mod message;
 mod quorum;
 mod step;
 mod task;
+mod unsettled;
 mod uri;
 mod window;
 
@@ -30,7 +31,7 @@ use core::{fmt, mem};
 use std::io;
 
 use stomp_proto::destination::ConsumerTag;
-use stomp_proto::server::ErrorResponse;
+use stomp_proto::server::{ErrorResponse, SubscriptionId};
 use tokio::select;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
@@ -55,8 +56,8 @@ const MAX_IN_FLIGHT: usize = 256;
 /// The size of the requests in flight, headers and arguments included, at which polling stops.
 const MAX_BYTES: usize = 1 << 20;
 /// The most unacknowledged messages of the whole session with which those of a deleted queue are
-/// still freed. RabbitMQ's time for each ACK grows with the channel's older deliveries, so with tens
-/// of thousands, the session's next request could time out.
+/// freed at once. RabbitMQ's time for each ACK grows with the channel's older deliveries, so with tens
+/// of thousands, the session's next request could time out. Above it, they wait until they are the oldest.
 const MAX_UNACKED_AT_RELEASE: usize = 6000;
 /// How many times per consumer timeout the waiting messages are checked. A message is acknowledged
 /// by its second check.
@@ -82,6 +83,7 @@ impl Backend for Amqp {
             request_timeout: self.request_timeout,
             last_number: 0,
             consumers: Consumers::default(),
+            releasable: Vec::new(),
             last_check: Instant::now(),
             check_interval: self.consumer_timeout / CHECKS_PER_TIMEOUT,
         })
@@ -113,6 +115,8 @@ pub struct AmqpChannel {
     request_timeout: Duration,
     last_number: ConsumerNumber,
     consumers: Consumers,
+    /// The subscriptions that the task has cleared since the last notice.
+    releasable: Vec<SubscriptionId>,
     last_check: Instant,
     check_interval: Duration,
 }
@@ -193,6 +197,14 @@ impl Channel for AmqpChannel {
 
     fn allows_early_release(&self, _consumer: &ConsumerTag) -> bool {
         self.consumers.unacked() <= MAX_UNACKED_AT_RELEASE
+    }
+
+    fn release_later(&mut self, consumer: &ConsumerTag, subscription: SubscriptionId) {
+        self.consumers.release_later(consumer, subscription);
+    }
+
+    fn pop_releasable(&mut self) -> Option<SubscriptionId> {
+        self.releasable.pop()
     }
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
@@ -279,7 +291,8 @@ impl AmqpChannel {
         for step in &mut steps {
             if let AmqpStep::Consume(Start { number, tag, mode, .. }) = step {
                 self.consumers.register(tag.clone(), *number, *mode);
-            } else if let AmqpStep::Cancel { tag, leftovers } = step {
+            } else if let AmqpStep::Cancel { tag, leftovers, release } = step {
+                *release = self.consumers.subscription_to_release(tag);
                 *leftovers = self.consumers.end(tag);
             } else if let AmqpStep::Settle { deliveries, .. } = step {
                 self.consumers.settle_into(deliveries, &mut settled);
@@ -310,6 +323,7 @@ impl AmqpChannel {
                 return Some(Notice::Done);
             }
             Report::Failed(failure) => return Some(Notice::Failed(self.fail(failure))),
+            Report::Cleared(subscription) => self.releasable.push(subscription),
             Report::Alarm(Some(reason)) => {
                 warn!(peer, reason, "RabbitMQ blocks a sender");
                 self.state = ChannelState::Blocked(reason);

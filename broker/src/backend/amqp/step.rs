@@ -12,7 +12,7 @@ use stomp_proto::destination::{
     Action, Argument, Arguments, ConsumerTag, QueueFlags, message_destination,
 };
 use stomp_proto::frame::{AckMode, Header, name};
-use stomp_proto::server::ErrorResponse;
+use stomp_proto::server::{ErrorResponse, SubscriptionId};
 
 use super::message::{self, Token, short};
 use crate::backend::interface::{Job, Outcome, Outgoing};
@@ -48,6 +48,8 @@ pub(super) enum AmqpStep {
         tag: ConsumerTag,
         /// The consumer's unsettled deliveries, which are filled in when the step is submitted.
         leftovers: Leftovers,
+        /// The subscription to release once those are cleared, if the step deletes a private queue.
+        release: Option<SubscriptionId>,
     },
     Delete {
         queue: ShortString,
@@ -260,7 +262,9 @@ fn step(
                 bytes,
             }))
         }
-        Action::Cancel { tag } => Some(AmqpStep::Cancel { tag, leftovers: Leftovers::default() }),
+        Action::Cancel { tag } => {
+            Some(AmqpStep::Cancel { tag, leftovers: Leftovers::default(), release: None })
+        }
         Action::Delete { queue } => Some(AmqpStep::Delete { queue: short(&queue)? }),
     })
 }

@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use futures_util::stream::{FuturesOrdered, Stream, StreamExt};
 use lapin::{Error, ErrorKind, Event};
+use stomp_proto::server::SubscriptionId;
 use tokio::select;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -48,6 +49,8 @@ pub(super) enum Report {
     Done(Vec<Started>),
     /// A command or the connection failed. The task executes no further requests.
     Failed(AmqpFailure),
+    /// All deliveries of this ended subscription are settled, so the session can release them.
+    Cleared(SubscriptionId),
     /// RabbitMQ has stopped reading for this reason, or has resumed (`None`).
     Alarm(Option<String>),
 }
@@ -184,6 +187,11 @@ async fn run_commands(
     // A command that arrived while a SUBSCRIBE was waiting.
     let mut held = None;
     let end = loop {
+        // These precede the result of the request that cleared them, because the session acts on
+        // them only at a notice.
+        while let Some(subscription) = link.pop_cleared() {
+            report(Report::Cleared(subscription));
+        }
         let command = select! {
             biased;
             Some(effect) = effects.next() => {

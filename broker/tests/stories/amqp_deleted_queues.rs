@@ -1,0 +1,164 @@
+//! What happens in RabbitMQ to the messages that a session keeps after UNSUBSCRIBE has deleted their
+//! queue.
+
+use stomp_proto::client::SubscribeRequest;
+
+use crate::amqp::start;
+use crate::amqp_promises::connected;
+use crate::ended_subscriptions::{
+    UNSUBSCRIBE, receive_many, receive_one, settle, subscribe, unacknowledged,
+};
+use crate::support::{Wire, header};
+
+/// The smallest number of messages that a session keeps at UNSUBSCRIBE.
+pub(crate) const MANY: usize = 6001;
+
+/// Ends a session, and fails if RabbitMQ has closed its channel, as it does after a repeated settlement.
+async fn disconnect(mut wire: Wire) {
+    wire.request("SEND\ndestination:/topic/nobody\nreceipt:r\n\n\0").await;
+    wire.request("DISCONNECT\nreceipt:r\n\n\0").await;
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn session_recovers_when_its_older_messages_are_settled() {
+    let broker = start().await;
+    let mut wire = connected(&broker).await;
+    let older = receive_many(&mut wire, 1, 2).await;
+    let kept = receive_many(&mut wire, 0, MANY).await;
+    wire.request(UNSUBSCRIBE).await;
+    wire.request(&settle("ACK", &older[0], "")).await;
+    assert_eq!(unacknowledged(&broker).await, MANY as u64 + 1);
+
+    // This subscription has the same id, and must not be freed with the ended one.
+    receive_many(&mut wire, 0, 3).await;
+    wire.request(&settle("NACK", &older[1], "requeue:false\n")).await;
+    assert_eq!(unacknowledged(&broker).await, 3);
+    wire.request(&settle("ACK", &kept[MANY - 1], "")).await;
+    assert_eq!(unacknowledged(&broker).await, 3);
+    disconnect(wire).await;
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn unacknowledged_jobs_survive_the_clearing() {
+    for kind in ["classic", "quorum"] {
+        let broker = start().await;
+        let mut wire = connected(&broker).await;
+        let kept = receive_many(&mut wire, 0, MANY).await;
+        wire.request(&subscribe(
+            1,
+            "/queue/a",
+            &format!("x-queue-type:{kind}\nprefetch-count:100\n"),
+        ))
+        .await;
+        // The second job is among the topic's messages, so only some of those can be cleared.
+        let mut received = Vec::new();
+        for (number, to) in
+            ["/queue/a", "/topic/0", "/queue/a", "/topic/0", "/queue/a"].iter().enumerate()
+        {
+            wire.send(&format!("SEND\ndestination:{to}\n\n{number}\0")).await;
+            received.push(wire.receive().await);
+        }
+        wire.request(UNSUBSCRIBE).await;
+        wire.request(&settle("ACK", &received[0], "")).await;
+        wire.request(&settle("NACK", &kept[0], "")).await;
+        assert_eq!(unacknowledged(&broker).await, MANY as u64 + 3, "{kind}");
+        disconnect(wire).await;
+
+        let mut next = broker.client().await;
+        next.subscribe(SubscribeRequest::new("/amq/queue/a")).await;
+        assert_eq!(next.bodies(2).await, ["2", "4"], "{kind}");
+        next.expect_silence().await;
+        next.disconnect().await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn transaction_that_holds_cleared_messages_commits_and_aborts() {
+    for (end, first) in [("COMMIT", "inside"), ("ABORT", "after")] {
+        let broker = start().await;
+        let mut wire = connected(&broker).await;
+        let messages = receive_many(&mut wire, 0, MANY).await;
+        wire.send("BEGIN\ntransaction:t\n\n\0").await;
+        wire.send("SEND\ndestination:/queue/a\ntransaction:t\n\ninside\0").await;
+        wire.request(&settle("ACK", &messages[99], "transaction:t\n")).await;
+        wire.request(UNSUBSCRIBE).await;
+        assert_eq!(unacknowledged(&broker).await, 100, "{end}");
+        wire.request(&format!("{end}\ntransaction:t\nreceipt:r\n\n\0")).await;
+        assert_eq!(unacknowledged(&broker).await, 0, "{end}");
+
+        wire.request("SEND\ndestination:/queue/a\nreceipt:r\n\nafter\0").await;
+        wire.request(&subscribe(1, "/queue/a", "")).await;
+        assert!(wire.receive().await.ends_with(first), "{end}");
+        disconnect(wire).await;
+    }
+}
+
+/// Follows the manual's advice for a session with many messages.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn session_that_acknowledges_oldest_first_loses_no_send() {
+    let broker = start().await;
+    let mut wire = connected(&broker).await;
+    let mut messages = Vec::new();
+    for id in 0..8 {
+        wire.request(&subscribe(id, "/topic/a", "prefetch-count:1000\n")).await;
+    }
+    wire.send(&"SEND\ndestination:/topic/a\n\n\0".repeat(1000)).await;
+    for _ in 0..8000 {
+        messages.push(wire.receive().await);
+    }
+    wire.request(UNSUBSCRIBE).await;
+    for message in &messages {
+        wire.send(&format!("ACK\nid:{}\n\n\0", header(message, "ack").unwrap())).await;
+    }
+    wire.request("SEND\ndestination:/queue/a\nreceipt:r\n\nlast\0").await;
+    assert_eq!(unacknowledged(&broker).await, 0);
+    wire.close().await;
+
+    let mut receiver = broker.client().await;
+    receiver.subscribe(SubscribeRequest::new("/queue/a")).await;
+    assert_eq!(receiver.bodies(1).await, ["last"]);
+    receiver.disconnect().await;
+}
+
+/// Pins a fault of RabbitMQ, and the manual's advice to settle before subscribing again.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn late_settlement_reaches_a_new_queue_with_the_same_name() {
+    const NAMED: &str = "x-queue-name:own\n";
+    for (command, is_late, redelivered) in [
+        ("ACK", true, "false"),
+        ("ACK", false, "true"),
+        ("NACK", true, "true"),
+        ("NACK", false, "false"),
+    ] {
+        let broker = start().await;
+        let mut wire = connected(&broker).await;
+        let old = receive_one(&mut wire, "/topic/a", NAMED).await;
+        wire.request(UNSUBSCRIBE).await;
+        if !is_late {
+            wire.request(&settle(command, &old, "")).await;
+        }
+        let new = receive_one(&mut wire, "/topic/a", NAMED).await;
+        let mut received = Vec::new();
+        if is_late {
+            received.extend(wire.request(&settle(command, &old, "")).await);
+        }
+        if command == "ACK" {
+            // This requeues the new message, unless the ACK has consumed it.
+            received.extend(wire.request(&settle("NACK", &new, "")).await);
+        }
+        // A redelivery would precede this message.
+        wire.send("SEND\ndestination:/topic/a\n\n\0").await;
+        received.push(wire.receive().await);
+        assert_eq!(
+            header(&received[0], "redelivered"),
+            Some(redelivered),
+            "{command}, late: {is_late}"
+        );
+        disconnect(wire).await;
+    }
+}
