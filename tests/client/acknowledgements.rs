@@ -105,7 +105,9 @@ fn id_headers_can_be_set_only_with_send_frame() {
             let request = AckRequest::new(&token).header(name, value);
             let error = app.client.ack(request.clone()).unwrap_err();
             assert_eq!(error, UsageError::OwnedHeader(name.into()).into());
-            assert!(error.to_string().ends_with("use Client::send_frame"), "{error}");
+            let ending =
+                if name == "id" { "builder's id method" } else { "in every STOMP version" };
+            assert!(error.to_string().ends_with(ending), "{error}");
             assert_eq!(app.client.nack(request), Err(error));
             frame = frame.header(name, value);
         }

@@ -13,6 +13,14 @@ pub enum UsageError {
     Encode(EncodeError),
     /// The caller added a header that is
     /// [reserved for the session](crate::client::SendRequest#headers-that-a-request-owns).
+    ///
+    /// Use the method for that header, such as
+    /// [`SubscribeRequest::id`](crate::client::SubscribeRequest::id). If there is none, leave the
+    /// header out.
+    ///
+    /// A few servers need the `id`, `message-id` or `subscription` header of another STOMP version
+    /// in ACK and NACK. For those, build the ACK or NACK yourself, and pass it to
+    /// [`Client::send_frame`](crate::Client::send_frame).
     #[doc(alias = "reserved")]
     OwnedHeader(SharedStr),
     /// The named header has a numeric id, which could collide with one that the session generates.
@@ -62,9 +70,13 @@ impl fmt::Display for UsageError {
             Self::Encode(error) => error.fmt(f),
             Self::OwnedHeader(name) => {
                 write!(f, "header {name:?} is reserved for the session")?;
-                // A few servers need the id headers of another version in ACK and NACK.
+                // ACK and NACK also reserve the id headers that only another version uses.
                 if [name::ID, name::MESSAGE_ID, name::SUBSCRIPTION].contains(&name.as_str()) {
-                    f.write_str(" in every STOMP version; to set it, use Client::send_frame")?;
+                    f.write_str(" in every STOMP version")?;
+                }
+                // stomp-tokio shows this text too, so it names no type.
+                if name.as_str() == name::ID {
+                    f.write_str("; to name a subscription, use its builder's id method")?;
                 }
                 Ok(())
             }

@@ -52,8 +52,16 @@ fn usage_errors_have_messages_and_sources() {
     for (error, text) in [
         (
             UsageError::OwnedHeader("id".into()),
-            "header \"id\" is reserved for the session in every STOMP version; to set it, use \
-             Client::send_frame",
+            "header \"id\" is reserved for the session in every STOMP version; to name a \
+             subscription, use its builder's id method",
+        ),
+        (
+            UsageError::OwnedHeader("message-id".into()),
+            "header \"message-id\" is reserved for the session in every STOMP version",
+        ),
+        (
+            UsageError::OwnedHeader("subscription".into()),
+            "header \"subscription\" is reserved for the session in every STOMP version",
         ),
         (UsageError::OwnedHeader("host".into()), "header \"host\" is reserved for the session"),
         (
