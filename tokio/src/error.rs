@@ -302,7 +302,7 @@ impl fmt::Display for EndReason {
             Self::Overflow { max_parked_len } => write!(
                 f,
                 "more than {max_parked_len} bytes of messages waited for the application; \
-                 set `prefetch` or raise `max_parked_len`"
+                 use `ack_on_take`, acknowledge with a `prefetch`, or raise `max_parked_len`"
             ),
             Self::Rejected { message, explanation } => {
                 refusal(f, "subscription", message, explanation)

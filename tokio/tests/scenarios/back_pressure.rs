@@ -1,7 +1,9 @@
 //! A full subscription pauses reading from the socket, but does not block other calls.
 
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, Client, EndReason, HeartBeat, Overflow, SendError, SubscriptionStatus};
+use stomp_tokio::{
+    AckMode, Client, EndReason, HeartBeat, Overflow, SendError, Subscribe, SubscriptionStatus,
+};
 use tokio::time::sleep;
 
 use crate::logs::warnings;
@@ -64,6 +66,28 @@ async fn overflow_returns_the_buffered_messages_and_the_reason() {
     assert_eq!(jobs.end_reason(), Some(EndReason::Overflow { max_parked_len: 3000 }));
     run_until_idle().await;
     assert_eq!((broker.consumers("/queue/jobs"), client.state().sessions), (0, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn overflow_despite_a_prefetch_in_auto_mode_names_settings_that_prevent_it() {
+    async fn end_reason(configure: fn(Subscribe<'_>) -> Subscribe<'_>) -> Option<EndReason> {
+        let client = Broker::strict().config().connect().await.unwrap();
+        let jobs = client.subscribe("/queue/jobs").max_parked_len(100_000);
+        let jobs = configure(jobs).await.unwrap();
+        for number in 0..JOBS {
+            client.send("/queue/jobs").body(job(number)).await.unwrap();
+        }
+        jobs.end_reason()
+    }
+
+    assert_eq!(
+        end_reason(|jobs| jobs.prefetch(10)).await.unwrap().to_string(),
+        "more than 100000 bytes of messages waited for the application; \
+         use `ack_on_take`, acknowledge with a `prefetch`, or raise `max_parked_len`"
+    );
+    assert_eq!(end_reason(|jobs| jobs.prefetch(10).ack_on_take()).await, None);
+    assert_eq!(end_reason(|jobs| jobs.ack_mode(AckMode::Client).prefetch(10)).await, None);
+    assert_eq!(end_reason(|jobs| jobs.max_parked_len(1 << 20)).await, None);
 }
 
 #[tokio::test(start_paused = true)]
