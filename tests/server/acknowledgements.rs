@@ -141,6 +141,24 @@ fn ack_in_auto_mode_is_ignored_if_the_dialect_writes_ack_ids() {
 }
 
 #[test]
+fn refusal_of_an_ack_in_auto_mode_names_that_mode() {
+    let ack = "ACK\nid:m\nsubscription:a\nmessage-id:m\n\n\0";
+    for version in Version::ALL {
+        let delivered_in = |mode| {
+            let mut broker = ServerEnd::connected(version);
+            let subscription = broker.subscribe("a", mode);
+            broker.send(subscription, &with_message_id("m"), 1);
+            broker
+        };
+        let explanation = delivered_in("auto").refuses(ack, "UnknownDelivery", "unknown ack id");
+        assert!(explanation.contains("or was sent in auto mode"), "{explanation}");
+        for mode in ["client", "client-individual"] {
+            assert_eq!(delivered_in(mode).receive(ack), ["ACK #0 [1]"]);
+        }
+    }
+}
+
+#[test]
 fn ack_id_in_auto_mode_never_matches_an_unacknowledged_message() {
     let mut broker = ServerEnd::subscribed(KUBEMQ, V1_2, &["auto", "client"]);
     let chosen = |id: &str| plain().with_ack_id(id);

@@ -113,7 +113,7 @@ async fn unknown_or_duplicate_id_or_command_is_explained() {
     const UNKNOWN: &str = "unknown command at byte";
     let unknown = |byte, offset| format!("{UNKNOWN} {byte} of its line (stream offset {offset})");
     let delivery = "ids do not survive a reconnect, and in this session \
-                    the message was never delivered or is already acknowledged";
+                    the message was never delivered, is already acknowledged, or was sent in auto mode";
     for (version, frame, message, body) in [
         (
             "1.2",

@@ -170,8 +170,8 @@ pub enum ProtocolError {
     DuplicateTransaction,
     /// A frame referred to a transaction that is not open.
     UnknownTransaction,
-    /// ACK or NACK referred to a message that this session never delivered, or that is already
-    /// acknowledged.
+    /// ACK or NACK referred to a message that this session never delivered, that is already
+    /// acknowledged, or that was sent in `auto` mode and so needs no acknowledgement.
     UnknownDelivery,
     /// A 1.2 ACK or NACK used the message's `message-id` instead of its `ack` header.
     AckByMessageId(Command),
@@ -243,7 +243,7 @@ impl fmt::Display for ProtocolError {
                 f.write_str("the transaction was never begun or has already ended")
             }
             Self::UnknownDelivery => {
-                f.write_str("the message was never delivered or is already acknowledged")
+                f.write_str("the message was never delivered, is already acknowledged, or was sent in auto mode")
             }
             Self::AckByMessageId(command) => write!(
                 f,

@@ -14,7 +14,10 @@ const NO_LOGIN: &str =
 /// The recordings that our server closes before the client does, each with the end of the reason's text.
 const ENDED_BY_THE_SERVER: [(&str, &str); 13] = [
     // It acknowledges an empty id: `ACK\nmessage-id:\n\n\0`. ActiveMQ answers with ERROR too.
-    ("perl-net-stomp-1.1-activemq 1", "the message was never delivered or is already acknowledged"),
+    (
+        "perl-net-stomp-1.1-activemq 1",
+        "the message was never delivered, is already acknowledged, or was sent in auto mode",
+    ),
     // Requirement C-016: the recorded broker refused the login.
     ("raw-auth-bad-activemq_auth_42211 1", WRONG_PASSCODE),
     ("raw-auth-bad-activemq_auth_42212 1", WRONG_PASSCODE),
