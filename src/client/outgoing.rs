@@ -394,6 +394,8 @@ impl<I: Instant> Client<I> {
     ///
     /// The session uses positive decimal numbers for its own receipts, subscriptions and
     /// transactions, and `renewal-N` for the receipts of resubscriptions. Choose other ids.
+    /// To refer to a transaction from [`Client::begin`] or a subscription from [`Client::subscribe`],
+    /// pass it to a request builder instead, such as [`SendRequest::transaction`].
     ///
     /// # Errors
     ///

@@ -162,6 +162,7 @@ pub struct Refused<T, E = RequestError> {
 
 impl RequestError {
     /// Returns `true` for [`Full`](Self::Full), which a write or the peer's reply can resolve.
+    /// At [`max_subscriptions`](crate::Limits::max_subscriptions), you have to unsubscribe instead.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::Full(_))
