@@ -14,6 +14,9 @@ pub enum ConnectError {
     Io(io::Error),
     /// The connection or the CONNECTED frame took longer than
     /// [`connect_timeout`](crate::Config::connect_timeout).
+    ///
+    /// You also get it if your [`credentials`](crate::Config::credentials) function has not returned
+    /// by then.
     TimedOut,
     /// The broker responded with ERROR, closed the connection, or does not speak STOMP.
     Refused(CloseReason),
@@ -124,8 +127,16 @@ pub enum Error {
     ///
     /// `subscribe` also returns it if RabbitMQ [keeps closing the WebSocket](crate::guide::pitfalls#a-websocket-closes-without-an-error)
     /// instead of answering.
+    ///
+    /// These calls can also return it while the client is connected:
+    ///
+    /// * [`unsubscribe`](crate::Subscription::unsubscribe), if the subscription has already ended, for
+    ///   example after [`drain`](crate::Subscription::drain) in `auto` mode or a refused resubscription.
+    /// * [`Transaction::ack`](crate::Transaction::ack), if another client received the message.
     ConnectionLost,
     /// The receipt or reply did not arrive within the call's timeout.
+    ///
+    /// [`SendError::Expired`] is also converted to this variant. In that case the message was not sent.
     TimedOut,
     /// The request was not sent, because it is invalid or exceeds a limit of the client.
     Refused(RequestError),
@@ -133,6 +144,9 @@ pub enum Error {
     Closed,
     /// The acknowledgement was not sent, because it cannot take effect: the message's subscription has ended,
     /// or the message was already settled in another way.
+    ///
+    /// [`Message::ack`](crate::Message::ack) also returns it while an open transaction has the message's
+    /// ACK or NACK. [Abort that transaction](crate::guide#acknowledging-in-a-transaction) first.
     Stale,
 }
 
