@@ -87,7 +87,8 @@ pub struct Limits {
     ///
     /// A WebSocket hides the progress of a large frame. If a server's last write had more than
     /// 64 KiB, it therefore waits this long for each 64 KiB, counted from that write and up to
-    /// [`max_disconnect_timeout`](Self::max_disconnect_timeout).
+    /// [`max_disconnect_timeout`](Self::max_disconnect_timeout). Everything that was written between
+    /// two polls counts as one write.
     ///
     /// After a failed write, this is the total wait for the peer's last frames. The time that your
     /// application takes for their events does not count.

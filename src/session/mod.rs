@@ -238,10 +238,11 @@ pub(crate) mod sealed {
 /// * **Keep reading after a failed write.** Call [`Session::handle_write_failed`], and keep the
 ///   I/O error, because the session only reports [`CloseReason::Lost`].
 /// * **Continue after `Closed`** until [`Io::Finished`], so that the last frame reaches the peer.
-/// * **In an async driver on Linux, set `TCP_NOTSENT_LOWAT`**, for example to 16 KiB. Otherwise the
-///   kernel hides the progress of a slow but steady reader. A server's
+/// * **In an async driver or a mio loop on Linux, set `TCP_NOTSENT_LOWAT`**, for example to 16 KiB.
+///   Otherwise the kernel hides the progress of a slow but steady reader. A server's
 ///   [`write_timeout`](crate::ServerConfig::write_timeout) can then expire, and a client's
-///   `disconnect` can lose unconfirmed messages.
+///   `disconnect` can lose unconfirmed messages. A client that has stopped reading can also stay
+///   connected far longer than [`strict_write_timeout`](crate::ServerConfig::strict_write_timeout).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "the driver must perform this I/O"]
 pub enum Io<I> {
