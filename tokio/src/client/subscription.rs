@@ -146,6 +146,9 @@ impl<'a> Subscribe<'a> {
     /// queue, up to its [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). A crash still loses
     /// the message that you were processing.
     ///
+    /// It needs `client-individual` mode, which STOMP 1.0 does not define, so use [`AckMode::Client`] with a
+    /// server that would treat it as `auto` and [lose the backlog](crate::guide::pitfalls#a-stomp-10-server-loses-the-backlog).
+    ///
     /// The connection's task writes the ACK. On a current-thread runtime it cannot run while you
     /// block the thread. To have the ACK written first, choose another mode and call [`Message::ack`].
     /// On any runtime, a [blocking handler](crate::guide#blocking-handlers) can stop heart-beats.
