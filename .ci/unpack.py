@@ -14,6 +14,16 @@ DATA = ROOT / "tests/released"
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 BROKER = TARGET / "debug/stomp-broker"
 
+# Texts of the newest release that this tree has reworded: the file, the old text and the new one. A text in an ERROR
+# changes all later output, so the differential test gives the release the new text and compares such runs to their end.
+REWORDED: list[tuple[str, str, str]] = [
+    (
+        "src/session/error/mod.rs",
+        "the message was never delivered or is already acknowledged",
+        "the message was never delivered, is already acknowledged, or was sent in auto mode",
+    ),
+]
+
 DIFFERENTIAL = """\
 [package]
 name = "differential"
@@ -79,6 +89,7 @@ def unpack(commit: str, is_newest: bool) -> Path:
 
     if is_newest:
         shutil.copy(DATA / "exhaustive.rs", tree / "tokio/tests")
+        _reword(tree)
         _add_member(tree, "differential", _differential_manifest(tree, original))
     # With the same versions, features, profile and build folder, most dependencies are compiled already.
     _add_member(tree, "same-features", _same_features_manifest())
@@ -104,6 +115,14 @@ def _as_user_of(library: Path, manifest: str) -> str:
     if for_tests := re.search(rf"^{name} = .*, features = (\[.*\])", manifest, re.M):
         forwarded += f"default = {for_tests[1]}\n\n"
     return manifest.replace(features, forwarded)
+
+
+def _reword(tree: Path) -> None:
+    for name, old, new in REWORDED:
+        text = (tree / name).read_text()
+        if text.count(f'"{old}"') != 1:
+            sys.exit(f".ci/unpack.py: {name} of {tree.name} must have this text of REWORDED exactly once: {old}")
+        (tree / name).write_text(text.replace(f'"{old}"', f'"{new}"'))
 
 
 def _differential_manifest(tree: Path, original: str) -> str:
