@@ -102,17 +102,23 @@ async fn transaction_that_holds_cleared_messages_commits_and_aborts() {
 async fn session_that_acknowledges_oldest_first_loses_no_send() {
     let broker = start().await;
     let mut wire = connected(&broker).await;
+    let ack = |message: &str| format!("ACK\nid:{}\n\n\0", header(message, "ack").unwrap());
     let mut messages = Vec::new();
-    for id in 0..8 {
+    for id in 0..6 {
         wire.request(&subscribe(id, "/topic/a", "prefetch-count:1000\n")).await;
     }
-    wire.send(&"SEND\ndestination:/topic/a\n\n\0".repeat(1000)).await;
-    for _ in 0..8000 {
+    wire.send(&"SEND\ndestination:/topic/a\n\n\0".repeat(1100)).await;
+    for _ in 0..6000 {
         messages.push(wire.receive().await);
     }
     wire.request(UNSUBSCRIBE).await;
     for message in &messages {
-        wire.send(&format!("ACK\nid:{}\n\n\0", header(message, "ack").unwrap())).await;
+        wire.send(&ack(message)).await;
+    }
+    // The five remaining subscriptions now get their backlog.
+    for _ in 0..500 {
+        let message = wire.receive().await;
+        wire.send(&ack(&message)).await;
     }
     wire.request("SEND\ndestination:/queue/a\nreceipt:r\n\nlast\0").await;
     assert_eq!(unacknowledged(&broker).await, 0);
