@@ -65,6 +65,15 @@ pub enum EndReason {
     ///
     /// RabbitMQ and `stomp-broker` keep the unacknowledged ones for this connection, so a new
     /// subscription would not get them. [Disconnect](crate::Client::disconnect) first.
+    ///
+    /// To prevent an overflow, use [`ack_on_take`](crate::Subscribe::ack_on_take), or acknowledge
+    /// with a [`prefetch`](crate::Subscribe::prefetch), so that the backlog stays on the broker.
+    /// In two cases, consider a higher limit in `auto` mode instead:
+    ///
+    /// * The broker discards the backlog of a non-durable topic subscription when the session ends,
+    ///   so a reconnect loses it.
+    /// * RabbitMQ and `stomp-broker` deliver from `/temp-queue/NAME` without a SUBSCRIBE frame, so
+    ///   the ack mode and the prefetch have no effect there.
     Overflow {
         /// The [limit](crate::Subscribe::max_parked_len) that was exceeded, in bytes.
         max_parked_len: usize,
