@@ -16,13 +16,7 @@ BROKER = TARGET / "debug/stomp-broker"
 
 # Texts of the newest release that this tree has reworded: the file, the old text and the new one. A text in an ERROR
 # changes all later output, so the differential test gives the release the new text and compares such runs to their end.
-REWORDED: list[tuple[str, str, str]] = [
-    (
-        "src/session/error/mod.rs",
-        "the message was never delivered or is already acknowledged",
-        "the message was never delivered, is already acknowledged, or was sent in auto mode",
-    ),
-]
+REWORDED: list[tuple[str, str, str]] = []
 
 DIFFERENTIAL = """\
 [package]
