@@ -123,7 +123,9 @@ impl WebSocket {
     /// Waits until tungstenite accepts another fragment.
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.input == Input::Closed {
-            // RFC 6455, 5.5.1: no data may follow our reply to the peer's Close.
+            // RFC 6455, 5.5.1: no data may follow our reply to the peer's Close. The reply is
+            // flushed first, because the driver writes nothing after an error.
+            ready!(self.socket.poll_flush_unpin(context)).map_err(io::Error::other)?;
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
         self.socket.poll_ready_unpin(context).map_err(io::Error::other)
@@ -250,7 +252,7 @@ impl Transport for WebSocket {
             }
             Some(Ok(Message::Close(_))) => {
                 self.input = Input::Closed;
-                // tungstenite has queued the reply. If this blocks, `poll_close` tries again.
+                // tungstenite has queued the reply. If this blocks, the write side tries again.
                 let _ = self.socket.poll_flush_unpin(context);
                 Ok(Received::Eof)
             }

@@ -64,4 +64,5 @@ mod versions;
 mod waiting;
 mod websocket;
 mod websocket_client;
+mod websocket_close;
 mod websocket_pings;

@@ -23,7 +23,7 @@ use crate::tls::Identity;
 const BODIES: [&str; 4] = ["1", "2", "3", "4"];
 
 /// Starts a broker, and returns its addresses for TCP, `ws` and `wss`.
-async fn start(identity: &Identity) -> [SocketAddr; 3] {
+pub(crate) async fn start(identity: &Identity) -> [SocketAddr; 3] {
     let any = |protocol| Address { protocol, address: "127.0.0.1:0".into() };
     let tls = Tls::from_pem(identity.chain().as_bytes(), identity.key.as_bytes()).unwrap();
     let memory = Memory::new(MemoryLimits::default());

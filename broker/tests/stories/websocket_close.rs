@@ -1,0 +1,95 @@
+//! A client's Close is answered even if the broker cannot write when it arrives (RFC 6455, 5.5.1).
+
+// The sizes that fill a connection are those of Linux.
+#![cfg(target_os = "linux")]
+
+use core::net::SocketAddr;
+
+use futures_util::{SinkExt, StreamExt};
+use stomp_proto::ClientConfig;
+use stomp_proto::client::SubscribeRequest;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::sleep;
+use tokio_tungstenite::client_async;
+use tokio_tungstenite::tungstenite::Message;
+
+use crate::support::{Peer, QUIET, is_redelivered, within};
+use crate::tls::Identity;
+use crate::websocket_pings::start;
+
+/// The output that the client has not read when it sends Close.
+#[derive(Clone, Copy, Debug)]
+struct Unread {
+    body_len: usize,
+    pongs: usize,
+}
+
+/// A body of up to 256 KiB is one fragment.
+const CASES: [Unread; 4] = [
+    Unread { body_len: 256 << 10, pongs: 0 },
+    Unread { body_len: (256 << 10) + 1, pongs: 0 },
+    Unread { body_len: 2 << 20, pongs: 0 },
+    Unread { body_len: 1, pongs: 5000 },
+];
+
+async fn connect_with_small_buffer(address: SocketAddr) -> TcpStream {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(16 << 10).unwrap();
+    socket.connect(address).await.unwrap()
+}
+
+async fn check_close(tcp: SocketAddr, stream: impl AsyncRead + AsyncWrite + Unpin, unread: Unread) {
+    let (mut socket, _) = within(Box::pin(client_async("ws://localhost/", stream))).await.unwrap();
+    socket.send("CONNECT\naccept-version:1.2\nhost:h\n\n\0".into()).await.unwrap();
+    within(socket.next()).await.unwrap().unwrap();
+    let subscribe = "SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0";
+    socket.send(subscribe.into()).await.unwrap();
+    within(socket.next()).await.unwrap().unwrap();
+
+    let mut other = Peer::connect(tcp, ClientConfig::new("/")).await;
+    other.send("/queue/a", &"x".repeat(unread.body_len)).await;
+    other.subscribe(SubscribeRequest::new("/queue/a")).await;
+    for _ in 0..unread.pongs {
+        socket.feed(Message::Ping(vec![0; 125].into())).await.unwrap();
+    }
+    socket.flush().await.unwrap();
+    // Let the broker fill the connection.
+    sleep(QUIET).await;
+    socket.feed("SEND\ndestination:/queue/b\nreceipt:r\n\nlast\0".into()).await.unwrap();
+    socket.send(Message::Close(None)).await.unwrap();
+
+    // Neither the unacknowledged message nor the last SEND waits for the client to read.
+    let message = other.message().await;
+    assert_eq!((message.body().len(), is_redelivered(&message)), (unread.body_len, true));
+    other.subscribe(SubscribeRequest::new("/queue/b")).await;
+    assert_eq!(other.bodies(1).await, ["last"]);
+
+    loop {
+        match within(socket.next()).await {
+            Some(Ok(Message::Close(_))) => break,
+            Some(Ok(_)) => {}
+            end => panic!("{unread:?}: expected Close, got {end:?}"),
+        }
+    }
+    assert!(within(socket.next()).await.is_none(), "{unread:?}: output follows Close");
+}
+
+#[tokio::test]
+async fn slow_reader_gets_a_reply_to_its_close_over_ws() {
+    let identity = Identity::new();
+    for unread in CASES {
+        let [tcp, ws, _] = start(&identity).await;
+        check_close(tcp, connect_with_small_buffer(ws).await, unread).await;
+    }
+}
+
+#[tokio::test]
+async fn slow_reader_gets_a_reply_to_its_close_over_wss() {
+    let identity = Identity::new();
+    for unread in CASES {
+        let [tcp, _, wss] = start(&identity).await;
+        let stream = identity.secure(connect_with_small_buffer(wss).await).await;
+        check_close(tcp, stream, unread).await;
+    }
+}
