@@ -69,7 +69,7 @@ pub(crate) async fn serve<C: Channel>(
         if let Some(websocket) = link.transport_mut().as_websocket() {
             websocket.set_access(bridge.access());
             if let Some(fault) = websocket.take_fault() {
-                bridge.fail(&mut server, None, fault.failure());
+                bridge.report_fault(&mut server, &fault);
                 continue;
             }
         }

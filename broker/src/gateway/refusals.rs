@@ -3,7 +3,7 @@
 use stomp_proto::destination::{DestinationError, Kind, PlanError, PlannerLimit};
 use stomp_proto::frame::name;
 use stomp_proto::server::ErrorResponse;
-use tracing::info;
+use tracing::{info, warn};
 
 /// The length in bytes after which a reason is cut in the log. A destination can fill a frame head.
 const MAX_REASON_LEN: usize = 512;
@@ -11,6 +11,9 @@ const MAX_REASON_LEN: usize = 512;
 /// Logs why the planner refused a request, and returns its ERROR. Some clients do not show an ERROR.
 pub(super) fn refuse(session: &str, error: &PlanError) -> ErrorResponse {
     info!(session, reason = %log_line(&error.to_string()), "request refused");
+    if matches!(error, PlanError::LimitExceeded { kind: PlannerLimit::Queues, .. }) {
+        warn!(session, "a session has used too many /queue names; see --max-session-queues");
+    }
     failure(error)
 }
 

@@ -124,6 +124,10 @@ impl Fault {
         Self { code: CloseCode::Size, message: "WebSocket message too large", explanation }
     }
 
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.code == CloseCode::Size
+    }
+
     /// Returns the ERROR that reports the fault.
     pub(crate) fn failure(&self) -> ErrorResponse {
         ErrorResponse::new(self.message).explanation(&*self.explanation)

@@ -41,6 +41,7 @@ mod isolation;
 mod keepalive;
 mod kubemq;
 mod large_transactions;
+mod limit_warnings;
 mod load;
 mod logins;
 mod messages;

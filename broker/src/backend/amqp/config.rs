@@ -330,10 +330,18 @@ impl Admission {
 
     /// Acquires a login permit and then a session permit. In this order, unauthenticated clients
     /// cannot hold more session permits than there are login permits.
+    ///
+    /// Calls `on_wait` first if no login permit is free.
     pub(super) async fn enter(
         &self,
+        on_wait: impl FnOnce(),
     ) -> Result<(LoginPermit<'_>, SessionPermit<'_>), ErrorResponse> {
-        let login_permit = self.logins.acquire().await.map_err(|_| self.full())?;
+        let login_permit = if let Ok(permit) = self.logins.try_acquire() {
+            permit
+        } else {
+            on_wait();
+            self.logins.acquire().await.map_err(|_| self.full())?
+        };
         let session_permit = self.sessions.try_acquire().map_err(|_| self.full())?;
         Ok((login_permit, session_permit))
     }
@@ -358,7 +366,7 @@ mod tests {
     fn enter(
         admission: &Admission,
     ) -> Option<Result<(LoginPermit<'_>, SessionPermit<'_>), ErrorResponse>> {
-        admission.enter().now_or_never()
+        admission.enter(|| ()).now_or_never()
     }
 
     #[test]

@@ -74,6 +74,8 @@ impl Backend for Amqp {
         let (report, reports) = unbounded_channel();
         Ok(AmqpChannel {
             peer: None,
+            session_name: String::new(),
+            has_login_waited: false,
             commands,
             reports,
             task: tokio::spawn(work(self.clone(), receiver, report)),
@@ -104,6 +106,10 @@ impl Backend for Amqp {
 /// One session's connection to RabbitMQ: the [`Channel`] of the [`Amqp`] backend.
 pub struct AmqpChannel {
     peer: Option<SocketAddr>,
+    session_name: String,
+    /// Whether the pending request is a login that has had to wait for others. It stays set after
+    /// the wait, because the older logins time out first and pass on their permits too late.
+    has_login_waited: bool,
     commands: UnboundedSender<TaskCommand>,
     reports: UnboundedReceiver<Report>,
     task: JoinHandle<()>,
@@ -160,6 +166,10 @@ impl Channel for AmqpChannel {
         // session, whose client may be gone by then.
         let max = if matches!(self.state, ChannelState::Blocked(_)) { 1 } else { MAX_IN_FLIGHT };
         self.in_flight.len() < max && self.bytes < MAX_BYTES
+    }
+
+    fn set_session_name(&mut self, name: &str) {
+        name.clone_into(&mut self.session_name);
     }
 
     fn log_in(&mut self, host: Option<&str>, logins: Vec<Login>) -> Submitted {
@@ -233,6 +243,7 @@ impl Channel for AmqpChannel {
                 () = sleep_until(overdue.unwrap_or_else(Instant::now)), if overdue.is_some() => {
                     // Prevents unsent requests from taking effect after the ERROR.
                     self.task.abort();
+                    self.warn_of_timeout();
                     let alarm = match &self.state {
                         ChannelState::Blocked(reason) => Some(reason.as_str()),
                         ChannelState::Open | ChannelState::Failed(_) => None,
@@ -313,7 +324,9 @@ impl AmqpChannel {
     fn handle_report(&mut self, reports: Report) -> Option<Notice<Token>> {
         let peer = self.peer.map(field::display);
         match reports {
+            Report::LoginQueued => self.has_login_waited = true,
             Report::Done(started) => {
+                self.has_login_waited = false;
                 if let Some(oldest) = self.in_flight.pop_front() {
                     self.bytes -= oldest.bytes;
                 }
@@ -334,6 +347,17 @@ impl AmqpChannel {
             }
         }
         None
+    }
+
+    fn warn_of_timeout(&self) {
+        let warning = if self.has_login_waited {
+            "a login timed out after waiting for others; see --max-pending-logins and --request-timeout"
+        } else if matches!(self.state, ChannelState::Blocked(_)) {
+            "a request timed out while RabbitMQ blocks senders; see --request-timeout"
+        } else {
+            "RabbitMQ did not answer a request in time; see --request-timeout"
+        };
+        warn!(session = self.session_name, "{warning}");
     }
 
     fn fail(&mut self, failure: AmqpFailure) -> ErrorResponse {

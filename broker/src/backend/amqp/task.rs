@@ -45,6 +45,8 @@ pub(super) enum TaskCommand {
 
 /// A message from the task to the session.
 pub(super) enum Report {
+    /// The login has to wait for other logins.
+    LoginQueued,
     /// The oldest pending command has taken effect and started these consumers.
     Done(Vec<Started>),
     /// A command or the connection failed. The task executes no further requests.
@@ -68,7 +70,7 @@ pub(super) async fn work(
     let Some(TaskCommand::LogIn(entry)) = commands.recv().await else { return };
     let peer = entry.peer.map(field::display);
     let admitted = select! {
-        admitted = amqp.admission.enter() => admitted,
+        admitted = amqp.admission.enter(|| report(Report::LoginQueued)) => admitted,
         // The client disconnected while it waited for a login permit.
         _ = commands.recv() => return,
     };
@@ -294,7 +296,7 @@ mod tests {
     async fn task_ends_when_a_queued_client_leaves() {
         let amqp = Amqp::new("amqp://guest:guest@127.0.0.1/%2f").unwrap();
         let amqp = amqp.limits(AmqpLimits { max_sessions: 2, max_pending_logins: 1 });
-        let pending = amqp.admission.enter().await.unwrap();
+        let pending = amqp.admission.enter(|| ()).await.unwrap();
         let (commands, receiver) = unbounded_channel();
         let (report, mut reports) = unbounded_channel();
         let task = tokio::spawn(work(amqp.clone(), receiver, report));
@@ -304,7 +306,9 @@ mod tests {
         drop(commands);
         // This would hang if the task kept waiting for a permit.
         task.await.unwrap();
-        assert!(reports.recv().await.is_none());
+        while let Some(report) = reports.recv().await {
+            assert!(matches!(report, Report::LoginQueued));
+        }
         drop(pending);
     }
 }

@@ -124,6 +124,7 @@ impl Backend for Memory {
         Ok(MemoryChannel {
             store,
             session,
+            session_name: String::new(),
             wake,
             fetched: VecDeque::new(),
             consumed: Vec::new(),
@@ -162,6 +163,7 @@ impl Backend for Memory {
 pub struct MemoryChannel {
     store: Arc<Mutex<Store>>,
     session: SessionId,
+    session_name: String,
     peer: Option<SocketAddr>,
     wake: Arc<Notify>,
     /// The rest of the current batch.
@@ -188,6 +190,7 @@ impl Channel for MemoryChannel {
     }
 
     fn set_session_name(&mut self, name: &str) {
+        name.clone_into(&mut self.session_name);
         lock(&self.store).set_name(self.session, name);
     }
 
@@ -221,10 +224,10 @@ impl Channel for MemoryChannel {
             return Submitted::Failed(refusal::full());
         }
         let steps = steps(jobs);
-        let mut store = lock(&self.store);
-        match store.perform(self.session, steps) {
+        let result = lock(&self.store).perform(self.session, steps);
+        match result {
             Some(Ok(())) => Submitted::Done,
-            Some(Err(failure)) => Submitted::Failed(failure),
+            Some(Err(refusal)) => Submitted::Failed(refusal.report(&self.session_name)),
             None => {
                 let now = Instant::now();
                 if self.next_check <= now {
@@ -317,8 +320,12 @@ impl MemoryChannel {
             store.time_out(self.session);
         }
         let result = store.take_result(self.session)?;
+        drop(store);
         self.wait_deadline = None;
-        Some(result.map_or_else(Notice::Failed, |()| Notice::Done))
+        Some(match result {
+            Ok(()) => Notice::Done,
+            Err(refusal) => Notice::Failed(refusal.report(&self.session_name)),
+        })
     }
 }
 

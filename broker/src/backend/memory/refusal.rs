@@ -1,8 +1,32 @@
 //! The ERROR frames of the in-memory backend, worded like RabbitMQ's where it has one.
 
 use stomp_proto::server::ErrorResponse;
+use tracing::warn;
 
 use super::limits::MemoryLimits;
+
+/// The reason why a request has failed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Refusal {
+    /// The request has reached a limit at `queue`. The `warning` names the option that raises it.
+    Limit { response: ErrorResponse, queue: Box<str>, warning: &'static str },
+    /// No option would have allowed the request.
+    Other(ErrorResponse),
+}
+
+impl Refusal {
+    /// Logs the warning of a limit, and returns the ERROR. Release the store's lock first, because
+    /// writing the log can block.
+    pub(super) fn report(self, session: &str) -> ErrorResponse {
+        match self {
+            Self::Limit { response, queue, warning } => {
+                warn!(session, ?queue, "{warning}");
+                response
+            }
+            Self::Other(response) => response,
+        }
+    }
+}
 
 /// The login was refused. The text reveals neither the name nor whether that user exists.
 pub(super) fn access() -> ErrorResponse {
@@ -10,25 +34,25 @@ pub(super) fn access() -> ErrorResponse {
 }
 
 /// There is no such exchange or queue.
-pub(super) fn not_found(what: &str, name: &str) -> ErrorResponse {
+pub(super) fn not_found(what: &str, name: &str) -> Refusal {
     let explanation = format!("NOT_FOUND - no {what} '{name}' in vhost '/'");
-    ErrorResponse::new("not_found").explanation(explanation)
+    Refusal::Other(ErrorResponse::new("not_found").explanation(explanation))
 }
 
 /// A name is too long for AMQP. Both backends apply the same limit.
-pub(super) fn too_long() -> ErrorResponse {
+pub(super) fn too_long() -> Refusal {
     let explanation = "a name or property is longer than the 255 bytes of AMQP\n";
-    ErrorResponse::new("Processing error").explanation(explanation)
+    Refusal::Other(ErrorResponse::new("Processing error").explanation(explanation))
 }
 
 /// The queue is exclusive to another session, or was declared with a different `exclusive` flag.
-pub(super) fn locked(queue: &str) -> ErrorResponse {
+pub(super) fn locked(queue: &str) -> Refusal {
     let explanation = format!(
         "RESOURCE_LOCKED - cannot obtain exclusive access to locked queue '{queue}' in vhost '/'. It could \
          be originally declared on another connection or the exclusive property value does not match \
          that of the original declaration."
     );
-    ErrorResponse::new("resource_locked").explanation(explanation)
+    Refusal::Other(ErrorResponse::new("resource_locked").explanation(explanation))
 }
 
 /// A declaration that differs from the existing queue in one property.
@@ -39,21 +63,23 @@ pub(super) struct Inequivalent {
 }
 
 impl Inequivalent {
-    pub(super) fn of(self, queue: &str) -> ErrorResponse {
+    pub(super) fn of(self, queue: &str) -> Refusal {
         let Self { property, wanted, current } = self;
         let explanation = format!(
             "PRECONDITION_FAILED - inequivalent arg '{property}' for queue '{queue}' in vhost '/': \
              received '{wanted}' but current is '{current}'"
         );
-        ErrorResponse::new("precondition_failed").explanation(explanation)
+        Refusal::Other(ErrorResponse::new("precondition_failed").explanation(explanation))
     }
 }
 
 /// The number of queues or bindings has reached `max`.
-pub(super) fn too_many(what: &str, queue: &str, max: usize) -> ErrorResponse {
-    ErrorResponse::new("resource_error").explanation(format!(
+pub(super) fn too_many(what: &str, queue: &str, max: usize) -> Refusal {
+    let response = ErrorResponse::new("resource_error").explanation(format!(
         "too many {what}: queue '{queue}' would exceed the limit of {max} (--max-queues)\n"
-    ))
+    ));
+    let warning = "there are too many queues or bindings; see --max-queues";
+    Refusal::Limit { response, queue: queue.into(), warning }
 }
 
 /// A request cannot wait for capacity.
@@ -62,16 +88,18 @@ pub(super) fn full() -> ErrorResponse {
 }
 
 /// A transaction acknowledges messages that have been requeued.
-pub(super) fn void_commit() -> ErrorResponse {
-    ErrorResponse::new("transaction was aborted").explanation(
+pub(super) fn void_commit() -> Refusal {
+    Refusal::Other(ErrorResponse::new("transaction was aborted").explanation(
         "its messages were requeued, because the connection failed or timed out while a request waited\n",
-    )
+    ))
 }
 
 /// The request would not fit even if all queues were empty.
-pub(super) fn too_large(queue: &str, limits: &MemoryLimits) -> ErrorResponse {
-    ErrorResponse::new("resource_error").explanation(format!(
+pub(super) fn too_large(queue: &str, limits: &MemoryLimits) -> Refusal {
+    let response = ErrorResponse::new("resource_error").explanation(format!(
         "the request for queue '{queue}' needs more than {} bytes (half of --memory)\n",
         limits.pool()
-    ))
+    ));
+    let warning = "a request needs more than half of the memory; see --memory";
+    Refusal::Limit { response, queue: queue.into(), warning }
 }

@@ -18,12 +18,11 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use core::cmp::Reverse;
 
 use stomp_proto::SharedStr;
-use stomp_proto::server::ErrorResponse;
 
 use super::Store;
 use crate::backend::memory::limits::MemoryLimits;
 use crate::backend::memory::queue::{Queue, QueueId, SessionId};
-use crate::backend::memory::refusal;
+use crate::backend::memory::refusal::{self, Refusal};
 
 /// The queues of slow subscribers, each with the size to cut it to after a message is added.
 pub(super) type Trims = BTreeMap<QueueId, usize>;
@@ -102,7 +101,7 @@ impl Store {
         sender: &Sender,
         total: usize,
         demands: impl Iterator<Item = Demand<'a>>,
-    ) -> Result<Admission, ErrorResponse> {
+    ) -> Result<Admission, Refusal> {
         let mut trims = Trims::new();
         let mut worst: Option<(Demand<'a>, Cause)> = None;
         for demand in demands {
@@ -204,8 +203,8 @@ impl Store {
 }
 
 impl Shortage {
-    /// Returns the ERROR for a sender that cannot wait any longer while `usage` bytes are in use.
-    pub(super) fn timeout_error(&self, usage: usize, limits: &MemoryLimits) -> ErrorResponse {
+    /// Returns the refusal of a sender that cannot wait any longer while `usage` bytes are in use.
+    pub(super) fn timeout_error(&self, usage: usize, limits: &MemoryLimits) -> Refusal {
         let reason = match self.cause {
             Cause::Lag => "is still delivering earlier messages".to_owned(),
             Cause::QueueSize => format!(
@@ -217,9 +216,19 @@ impl Shortage {
                 limits.max_len
             ),
         };
-        refusal::full().explanation(format!(
+        let response = refusal::full().explanation(format!(
             "queue '{}' {reason}\na SEND waits at most {:?} (--request-timeout)\n",
             self.queue, limits.max_wait
-        ))
+        ));
+        let warning = match self.cause {
+            Cause::Lag => "a sender timed out while delivery lagged; see --request-timeout",
+            Cause::QueueSize => {
+                "a sender timed out at a full queue; see --max-queue-size and --request-timeout"
+            }
+            Cause::Memory(_) => {
+                "a sender timed out waiting for memory; see --memory and --request-timeout"
+            }
+        };
+        Refusal::Limit { response, queue: Box::from(&*self.queue), warning }
     }
 }

@@ -3,13 +3,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use stomp_proto::destination::QueueFlags;
-use stomp_proto::server::ErrorResponse;
 
 use super::capacity::{Admission, Demand, Sender};
 use super::{Route, Store};
 use crate::backend::memory::message::{ENTRY_LEN, StoredMessage};
 use crate::backend::memory::queue::SessionId;
-use crate::backend::memory::refusal;
+use crate::backend::memory::refusal::{self, Refusal};
 use crate::backend::memory::step::MemoryStep;
 
 /// The maximum length of a name or routing key in bytes, as in AMQP.
@@ -84,7 +83,7 @@ impl Store {
         &self,
         sender: &Sender,
         steps: &[MemoryStep],
-    ) -> Result<Admission, ErrorResponse> {
+    ) -> Result<Admission, Refusal> {
         let session = sender.session;
         // A transaction must not publish the results of jobs that other workers will do again.
         if steps.iter().any(MemoryStep::is_settlement)
@@ -111,7 +110,7 @@ impl Store {
 }
 
 impl<'a> DryRun<'a> {
-    fn check(&mut self, step: &'a MemoryStep) -> Result<(), ErrorResponse> {
+    fn check(&mut self, step: &'a MemoryStep) -> Result<(), Refusal> {
         // This bounds the memory of stored names and the cost of pattern matching.
         if step.names().any(|name| name.len() > MAX_NAME_LEN) {
             return Err(refusal::too_long());
@@ -138,7 +137,7 @@ impl<'a> DryRun<'a> {
         })
     }
 
-    fn declare(&mut self, name: &'a str, flags: QueueFlags) -> Result<(), ErrorResponse> {
+    fn declare(&mut self, name: &'a str, flags: QueueFlags) -> Result<(), Refusal> {
         let owner = flags.exclusive.unwrap_or(false).then_some(self.session);
         if let Some(known) = self.known(name) {
             return check_same(name, known, Declaration { flags, owner });
@@ -157,7 +156,7 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
-    fn bind(&mut self, queue: &'a str, binding: Binding<'a>) -> Result<(), ErrorResponse> {
+    fn bind(&mut self, queue: &'a str, binding: Binding<'a>) -> Result<(), Refusal> {
         self.find(queue)?;
         let (exchange, key) = binding;
         self.check_exchange(exchange)?;
@@ -173,7 +172,7 @@ impl<'a> DryRun<'a> {
     }
 
     /// Checks that a queue exists and is not exclusive to another session.
-    fn find(&self, name: &str) -> Result<(), ErrorResponse> {
+    fn find(&self, name: &str) -> Result<(), Refusal> {
         let known = self.known(name).ok_or_else(|| refusal::not_found("queue", name))?;
         if known.owner.is_some_and(|owner| owner != self.session) {
             return Err(refusal::locked(name));
@@ -181,7 +180,7 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
-    fn check_exchange(&self, exchange: &str) -> Result<(), ErrorResponse> {
+    fn check_exchange(&self, exchange: &str) -> Result<(), Refusal> {
         // The empty name is the default exchange.
         if exchange.is_empty() || self.store.exchanges.exists(exchange) {
             return Ok(());
@@ -189,11 +188,7 @@ impl<'a> DryRun<'a> {
         Err(refusal::not_found("exchange", exchange))
     }
 
-    fn publish(
-        &mut self,
-        binding: Binding<'a>,
-        message: &StoredMessage,
-    ) -> Result<(), ErrorResponse> {
+    fn publish(&mut self, binding: Binding<'a>, message: &StoredMessage) -> Result<(), Refusal> {
         let (exchange, key) = binding;
         self.check_exchange(exchange)?;
         // `admit` refuses the request whatever follows. Routing the rest of a large transaction to
@@ -226,7 +221,7 @@ impl<'a> DryRun<'a> {
 }
 
 /// Checks that a repeated declaration matches the existing queue.
-fn check_same(name: &str, current: Declaration, wanted: Declaration) -> Result<(), ErrorResponse> {
+fn check_same(name: &str, current: Declaration, wanted: Declaration) -> Result<(), Refusal> {
     if current.owner != wanted.owner {
         return Err(refusal::locked(name));
     }

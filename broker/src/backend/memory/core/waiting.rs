@@ -9,21 +9,20 @@
 
 use core::cmp::Reverse;
 
-use stomp_proto::server::ErrorResponse;
 use tokio::time::Instant;
 
 use super::Store;
 use super::capacity::{Admission, Cause, Decision, Demand, Pacing, Sender};
 use super::wait_lists::{ArrivalNumber, Waiter};
 use crate::backend::memory::queue::SessionId;
-use crate::backend::memory::refusal;
+use crate::backend::memory::refusal::{self, Refusal};
 use crate::backend::memory::step::MemoryStep;
 
 /// The result of a request, which is executed completely or not at all.
 ///
 /// A failure ends the session. The deliveries that the request would have settled stay with it until
 /// it closes, so that they are requeued in order with its other messages.
-pub(in crate::backend::memory) type Performed = Result<(), ErrorResponse>;
+pub(in crate::backend::memory) type Performed = Result<(), Refusal>;
 
 impl Store {
     /// Executes the steps of a request atomically. Returns `None` if it has to wait. The session is
