@@ -81,7 +81,7 @@ impl<I: Instant> Client<I> {
     /// Fails like [`Client::send`], except that a full outbox is no error. The error contains the
     /// transaction, so that you can retry. A transaction from before [`Client::reconnect`] stays
     /// [stale](crate::UsageError::Stale), and the broker has discarded its SENDs.
-    /// [Repeat the whole transaction](crate::guide::errors#usageerror) in that case.
+    /// The error guide explains [when to repeat it](crate::guide::errors#usageerror).
     pub fn commit<'a>(
         &mut self,
         request: impl Into<EndTransaction<'a>>,

@@ -277,6 +277,17 @@ impl Peer {
         Some(Self(Driver::new(Client::new(config, Instant::now()).unwrap(), stream)))
     }
 
+    /// Drops the connection without DISCONNECT, and continues the client on a new one.
+    pub(crate) async fn reconnect(self, address: SocketAddr) -> Self {
+        let (mut client, _) = self.0.into_parts();
+        client.reconnect(ClientConfig::new("/"), Instant::now()).unwrap();
+        let stream = TcpStream::connect(address).await.unwrap();
+        let mut peer = Self(Driver::new(client, stream));
+        let event = peer.event().await;
+        assert!(matches!(event, Event::Connected(_)), "{event:?}");
+        peer
+    }
+
     pub(crate) fn session(&mut self) -> &mut Client<Instant> {
         self.0.session()
     }

@@ -2,8 +2,9 @@
 
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
+use stomp_proto::UsageError;
 use stomp_proto::client::{
-    AckMode, AckRequest, EndTransaction, SendRequest, SubscribeRequest, Transaction,
+    AckMode, AckRequest, EndTransaction, Message, SendRequest, SubscribeRequest, Transaction,
 };
 use stomp_proto::destination::Scheme;
 
@@ -125,5 +126,55 @@ async fn commit_that_exceeds_a_limit_has_no_effect() {
         }
         other.session().commit(transaction).unwrap();
         assert_eq!(other.bodies(2).await, ["1", "2"]);
+    }
+}
+
+/// Begins a transaction with the result of a job, and with the job's ACK if `acks_inside`.
+async fn begin_answer(worker: &mut Peer, job: &Message, acks_inside: bool) -> Transaction {
+    let transaction = worker.session().begin().unwrap();
+    if acks_inside {
+        let token = job.token().unwrap();
+        worker.session().ack(AckRequest::new(&token).transaction(&transaction)).unwrap();
+    }
+    worker.request(SendRequest::new("/queue/b").transaction(&transaction).body(body(job))).await;
+    transaction
+}
+
+/// Follows the error guide's advice for `Stale` from `commit`.
+#[tokio::test]
+async fn stale_transaction_gives_one_result_if_redelivery_decides_when_to_repeat_it() {
+    for (source, will_redeliver) in [("/queue/a", true), ("/topic/a", false)] {
+        for acks_inside in [true, false] {
+            let broker = start().await;
+            let mut worker = broker.client().await;
+            let mut other = broker.client().await;
+            worker.subscribe(SubscribeRequest::new(source).ack_mode(AckMode::Client)).await;
+            other.send(source, "job").await;
+            other.subscribe(SubscribeRequest::new("/queue/b")).await;
+            let job = worker.message().await;
+            let stale = begin_answer(&mut worker, &job, acks_inside).await;
+            let mut worker = worker.reconnect(broker.tcp).await;
+            assert_eq!(worker.session().commit(stale).unwrap_err().error, UsageError::Stale.into());
+
+            if will_redeliver {
+                let job = worker.message().await;
+                let transaction = begin_answer(&mut worker, &job, acks_inside).await;
+                commit(&mut worker, transaction).await;
+                if !acks_inside {
+                    worker.ack(&job);
+                }
+            } else {
+                // The job's token is stale too, so there is nothing to acknowledge.
+                let transaction = begin_answer(&mut worker, &job, false).await;
+                commit(&mut worker, transaction).await;
+            }
+            worker.expect_silence().await;
+            worker.disconnect().await;
+            assert_eq!(other.bodies(1).await, ["job"], "{source}, ACK inside: {acks_inside}");
+            // Neither a second result nor the job is left.
+            other.subscribe(SubscribeRequest::new(source)).await;
+            other.expect_silence().await;
+            other.disconnect().await;
+        }
     }
 }
