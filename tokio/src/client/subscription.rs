@@ -154,8 +154,9 @@ impl<'a> Subscribe<'a> {
     /// On any runtime, a [blocking handler](crate::guide#blocking-handlers) can stop heart-beats.
     ///
     /// When a session ends, the buffered messages are discarded. A queue delivers them again, along
-    /// with any whose ACK was lost; a topic does not. [`Message::ack`] and [`Message::nack`] do
-    /// nothing in this mode.
+    /// with any whose ACK was lost; a topic does not. [`Message::ack`] and [`Message::nack`]
+    /// write nothing in this mode, but return an error if the message was already
+    /// [stale](Message::is_stale) when you took it, as after an overflow.
     ///
     /// ```no_run
     /// # async fn read(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {
