@@ -11,14 +11,13 @@ use stomp_proto::Server;
 use stomp_proto::codec::Limits;
 use stomp_proto::driver::{Link, Step};
 use stomp_proto::server::{ErrorResponse, ServerConfig};
-use tokio::io::AsyncWriteExt;
 use tokio::task::{consume_budget, yield_now};
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use tokio::{join, select};
 
 use crate::backend::{Channel, Departure, Notice, Wanted};
 use crate::gateway::Bridge;
-use crate::transport::{ClientTransport, SHUTTING_DOWN, Stream};
+use crate::transport::{ClientTransport, SHUTTING_DOWN};
 
 /// How long pending backend requests may take at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -134,10 +133,7 @@ async fn finish<T>(mut link: Link<ClientTransport>, mut server: Server<Instant, 
             break;
         }
     }
-    if let Some(mut stream @ Stream::Tls(_)) = link.into_transport().into_stream() {
-        // TLS may still hold the last frames, and `close_notify` follows them.
-        let _ = timeout(Limits::SERVER.close_timeout, stream.shutdown()).await;
-    }
+    let _ = timeout(Limits::SERVER.close_timeout, link.into_transport().shut_down()).await;
 }
 
 /// Waits until the link has made progress or the session's deadline has passed. Returns whether the

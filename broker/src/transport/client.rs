@@ -6,6 +6,7 @@ use std::io;
 use bytes::BytesMut;
 use stomp_proto::Outbox;
 use stomp_proto::driver::{Received, Transport};
+use tokio::io::AsyncWriteExt;
 
 use super::stream::Stream;
 use super::tcp::Tcp;
@@ -47,10 +48,18 @@ impl ClientTransport {
         }
     }
 
-    pub(crate) fn into_stream(self) -> Option<Stream> {
-        match self.kind {
+    /// Writes what WebSocket and TLS still hold after the link has finished.
+    pub(crate) async fn shut_down(self) {
+        let stream = match self.kind {
             TransportKind::Tcp(tcp) => Some(tcp.into_stream()),
-            TransportKind::WebSocket(mut socket) => socket.take_stream(),
+            TransportKind::WebSocket(mut socket) => {
+                socket.flush_close_reply().await;
+                socket.take_stream()
+            }
+        };
+        if let Some(mut stream @ Stream::Tls(_)) = stream {
+            // TLS may still hold the last frames, and `close_notify` follows them.
+            let _ = stream.shutdown().await;
         }
     }
 

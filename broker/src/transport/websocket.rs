@@ -45,6 +45,8 @@ pub(crate) struct WebSocket {
     /// A fault that has yet to be reported to the client.
     fault: Option<Fault>,
     has_sent_close: bool,
+    /// Whether a write has failed because of the peer's Close. The link flushes nothing after that.
+    has_refused_write: bool,
     /// The contents of our Close frame. The first reason wins.
     closing: Option<Closing>,
     record: Arc<Record>,
@@ -91,6 +93,7 @@ impl WebSocket {
             input: Input::Open,
             fault: None,
             has_sent_close: false,
+            has_refused_write: false,
             closing: None,
             record,
         }
@@ -116,6 +119,14 @@ impl WebSocket {
         self.fault = None;
     }
 
+    /// Writes the reply to the peer's Close, if the link has finished without flushing it.
+    pub(super) async fn flush_close_reply(&mut self) {
+        if self.has_refused_write {
+            // The connection ends whether or not the peer still reads.
+            let _ = self.socket.flush().await;
+        }
+    }
+
     pub(super) fn take_stream(&mut self) -> Option<Stream> {
         self.socket.get_mut().take_stream()
     }
@@ -123,9 +134,9 @@ impl WebSocket {
     /// Waits until tungstenite accepts another fragment.
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.input == Input::Closed {
-            // RFC 6455, 5.5.1: no data may follow our reply to the peer's Close. The reply is
-            // flushed first, because the driver writes nothing after an error.
-            ready!(self.socket.poll_flush_unpin(context)).map_err(io::Error::other)?;
+            // RFC 6455, 5.5.1: no data may follow our reply to the peer's Close. Waiting for that
+            // reply here would keep a full outbox, which holds back the peer's last requests.
+            self.has_refused_write = true;
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
         self.socket.poll_ready_unpin(context).map_err(io::Error::other)
@@ -252,7 +263,8 @@ impl Transport for WebSocket {
             }
             Some(Ok(Message::Close(_))) => {
                 self.input = Input::Closed;
-                // tungstenite has queued the reply. If this blocks, the write side tries again.
+                // tungstenite has queued the reply. If this blocks, `poll_close` or
+                // `flush_close_reply` tries again.
                 let _ = self.socket.poll_flush_unpin(context);
                 Ok(Received::Eof)
             }

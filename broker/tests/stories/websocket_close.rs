@@ -7,7 +7,7 @@ use core::net::SocketAddr;
 
 use futures_util::{SinkExt, StreamExt};
 use stomp_proto::ClientConfig;
-use stomp_proto::client::SubscribeRequest;
+use stomp_proto::client::{AckMode, SubscribeRequest};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::sleep;
@@ -21,16 +21,17 @@ use crate::websocket_pings::start;
 /// The output that the client has not read when it sends Close.
 #[derive(Clone, Copy, Debug)]
 struct Unread {
-    body_len: usize,
+    body_lens: &'static [usize],
     pongs: usize,
 }
 
-/// A body of up to 256 KiB is one fragment.
+/// A body of up to 256 KiB is one fragment. A second one of 16 MiB fills the session's outbox, which
+/// then decodes no request.
 const CASES: [Unread; 4] = [
-    Unread { body_len: 256 << 10, pongs: 0 },
-    Unread { body_len: (256 << 10) + 1, pongs: 0 },
-    Unread { body_len: 2 << 20, pongs: 0 },
-    Unread { body_len: 1, pongs: 5000 },
+    Unread { body_lens: &[256 << 10], pongs: 0 },
+    Unread { body_lens: &[(256 << 10) + 1], pongs: 0 },
+    Unread { body_lens: &[1 << 20, 16 << 20], pongs: 0 },
+    Unread { body_lens: &[1], pongs: 5000 },
 ];
 
 async fn connect_with_small_buffer(address: SocketAddr) -> TcpStream {
@@ -48,8 +49,11 @@ async fn check_close(tcp: SocketAddr, stream: impl AsyncRead + AsyncWrite + Unpi
     within(socket.next()).await.unwrap().unwrap();
 
     let mut other = Peer::connect(tcp, ClientConfig::new("/")).await;
-    other.send("/queue/a", &"x".repeat(unread.body_len)).await;
-    other.subscribe(SubscribeRequest::new("/queue/a")).await;
+    for len in unread.body_lens {
+        other.send("/queue/a", &"x".repeat(*len)).await;
+    }
+    let first_only = SubscribeRequest::new("/queue/a").header("prefetch-count", "1");
+    other.subscribe(first_only.ack_mode(AckMode::Client)).await;
     for _ in 0..unread.pongs {
         socket.feed(Message::Ping(vec![0; 125].into())).await.unwrap();
     }
@@ -61,7 +65,7 @@ async fn check_close(tcp: SocketAddr, stream: impl AsyncRead + AsyncWrite + Unpi
 
     // Neither the unacknowledged message nor the last SEND waits for the client to read.
     let message = other.message().await;
-    assert_eq!((message.body().len(), is_redelivered(&message)), (unread.body_len, true));
+    assert_eq!((message.body().len(), is_redelivered(&message)), (unread.body_lens[0], true));
     other.subscribe(SubscribeRequest::new("/queue/b")).await;
     assert_eq!(other.bodies(1).await, ["last"]);
 
