@@ -16,14 +16,14 @@ use crate::websocket_client::Socket;
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
 
 // RFC 6455, 5.2.
-const FIN: u8 = 0x80;
+pub(crate) const FIN: u8 = 0x80;
 const CONTINUATION: u8 = 0x0;
-const TEXT: u8 = 0x1;
+pub(crate) const TEXT: u8 = 0x1;
 const CLOSE: u8 = 0x8;
 const PING: u8 = 0x9;
 
 /// Encodes a WebSocket frame. Its mask is zero, so the payload stays unchanged.
-fn frame(first_byte: u8, bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn frame(first_byte: u8, bytes: &[u8]) -> Vec<u8> {
     let mut frame = vec![first_byte];
     match u16::try_from(bytes.len()) {
         Ok(len @ 0..=125) => frame.push(0x80 | len.to_be_bytes()[1]),

@@ -9,10 +9,13 @@ use tokio::task::spawn_blocking;
 
 use crate::amqp::{rabbitmqctl, uri};
 use crate::amqp_connection::{Network, Proxy};
+use crate::close_codes::{FIN, TEXT, frame};
 use crate::support::{Wire, delete_queues, header, spawn_broker, within};
 use crate::websocket_client::Socket;
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0";
+/// The head of a masked WebSocket frame of 4 GiB.
+const LARGE_FRAME: &[u8] = b"\x81\xff\0\0\0\x01\0\0\0\0\0\0\0\0";
 
 /// Starts the binary, and returns it with its TCP address.
 async fn start(options: &str) -> (Program, SocketAddr) {
@@ -139,13 +142,11 @@ async fn other_refusals_name_no_option() {
 }
 
 #[tokio::test]
-async fn only_a_large_websocket_message_after_connected_names_max_message_size() {
-    // The head of a masked text frame of 4 GiB, and an empty frame without a mask.
-    let large: &[u8] = b"\x81\xff\0\0\0\x01\0\0\0\0\0\0\0\0";
+async fn only_a_large_websocket_message_after_connect_names_max_message_size() {
     let unmasked: &[u8] = b"\x81\0";
     for (logs_in, bytes, message, expected) in [
-        (true, large, "WebSocket message too large", vec![["--max-message-size"]]),
-        (false, large, "WebSocket message too large", vec![]),
+        (true, LARGE_FRAME, "WebSocket message too large", vec![["--max-message-size"]]),
+        (false, LARGE_FRAME, "WebSocket message too large", vec![]),
         (true, unmasked, "WebSocket protocol error", vec![]),
     ] {
         let program = spawn_broker(&["--ws", "127.0.0.1:0"]);
@@ -159,6 +160,23 @@ async fn only_a_large_websocket_message_after_connected_names_max_message_size()
         drop(socket);
         assert_eq!(named_options(&warnings(program)), expected, "{message}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn large_websocket_message_during_the_login_names_max_message_size() {
+    let proxy = Proxy::start().await;
+    let (program, _) = start(&format!("--amqp {} --ws 127.0.0.1:0", proxy.uri)).await;
+    let mut socket = Socket::open(program.address("ws"), &[]).await;
+    proxy.network.send_replace(Network::Silent);
+    // The broker would read a second write only after the login.
+    socket.raw(&[&frame(FIN | TEXT, CONNECT.as_bytes()), LARGE_FRAME].concat()).await;
+    assert_eq!(header(&socket.text().await, "message"), Some("WebSocket message too large"));
+    drop(socket);
+    // Otherwise the shutdown would wait for the login.
+    proxy.network.send_replace(Network::Down);
+    let warnings = spawn_blocking(|| warnings(program)).await.unwrap();
+    assert_eq!(named_options(&warnings), [["--max-message-size"]]);
 }
 
 #[tokio::test]
