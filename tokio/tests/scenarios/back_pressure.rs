@@ -407,3 +407,20 @@ async fn buffering_subscription_blocks_no_call() {
         assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), &job(number));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn ack_with_ack_on_take_fails_only_if_the_message_was_stale_when_taken() {
+    for (max_parked_len, overflows) in [(1 << 20, false), (2000, true)] {
+        let client = Broker::strict().config().connect().await.unwrap();
+        let jobs = client.subscribe("/queue/jobs").capacity(1).ack_on_take();
+        let mut jobs = jobs.max_parked_len(max_parked_len).await.unwrap();
+        for number in 0..10 {
+            client.send("/queue/jobs").body(job(number)).await.unwrap();
+        }
+        assert_eq!(jobs.end_reason().is_some(), overflows);
+        let message = jobs.next().await.unwrap();
+        assert_eq!(message.is_stale(), overflows);
+        assert_eq!(message.ack().await.is_err(), overflows);
+        assert_eq!(message.nack().await.is_err(), overflows);
+    }
+}
