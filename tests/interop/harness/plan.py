@@ -15,6 +15,7 @@ from harness.commands import check_commands
 from harness.ports import Ports
 from harness.process import allow_many_files, ensure_servers_run, output_of
 from harness.quiet import check_quiet
+from harness.relay import check_relay
 from harness.stories import attack, tell_stories
 from harness.table import table
 from harness.tls import check_tls
@@ -34,7 +35,7 @@ PLAYERS = 3
 
 # What a run checks in addition to the clients.
 QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes")
-PARTS = (*QUICK_PARTS, "chat", "quiet", "crashes", "cluster")
+PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
 
@@ -120,6 +121,8 @@ class Run:
                     self.guarantees = contract.check_guarantees(urls, self.is_quick)
                 if self._includes("recipes"):
                     contract.check_recipes(urls)
+            if self._includes("relay"):
+                check_relay(folder, ports, rabbit)
             if self._includes("chat"):
                 self._check_chat()
             if self._includes("quiet"):

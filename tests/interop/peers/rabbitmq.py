@@ -23,6 +23,8 @@ OPEN_HOSTS = ("stories/50% & more", "127.0.0.1")
 CLOSED_HOST = "stories-closed"
 # A login that is only found by a broker that removes the escapes of CONNECT.
 ESCAPED_LOGIN = ("es:caped", r"pa:ss\c")
+# The system login and the client login of spring_app/Notifier.java.
+RELAY_LOGINS = (("app", "app-secret"), ("web", "web-secret"))
 # The contract suite selects one of these by the end of a queue's name, because STOMP cannot declare it.
 DELIVERY_LIMITS = (1, 2, 5, 20)
 # For the recipes: in this virtual host, the worker's output queues refuse a second message.
@@ -141,11 +143,12 @@ def rabbitmq(folder, ports):
 
 def _definitions():
     """The users, virtual hosts, queues and policies that a node starts with."""
-    users = ("guest", "guest"), ESCAPED_LOGIN, ("asker", "asker")
+    users = ("guest", "guest"), ESCAPED_LOGIN, ("asker", "asker"), *RELAY_LOGINS
     permissions = [
         *(("guest", host, ".*") for host in ("/", *OPEN_HOSTS, FULL_HOST, QUORUM_HOST)),
         (ESCAPED_LOGIN[0], "/", ".*"),
         ("asker", "/", r"^amq\.gen-"),
+        *((name, "/", ".*") for name, _ in RELAY_LOGINS),
     ]
     one_message = {
         "vhost": FULL_HOST,

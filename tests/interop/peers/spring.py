@@ -34,7 +34,7 @@ UNUSED_CLASSES = re.compile("GlassFish|Jetty|Reactor2|Tyrus|Undertow|WebLogic")
 
 
 def build_spring() -> None:
-    """Builds the framework once, and the application on every call."""
+    """Builds the framework once, and the applications on every call."""
     shims = list((SOURCES / "shims").glob("*.java"))
     if not (HOME / "built").exists():
         shutil.rmtree(HOME, ignore_errors=True)
@@ -43,17 +43,20 @@ def build_spring() -> None:
         _compile([*_unpack(downloads), *shims], "framework")
         shutil.rmtree(downloads)
         (HOME / "built").touch()
-    _compile([SOURCES / "Application.java", *shims], "application")
+    _compile([*SOURCES.glob("*.java"), *shims], "application")
 
 
 @contextmanager
-def spring(folder: Path, port: int, relay: int | None = None) -> Iterator[str]:
-    """Starts the application and yields its URL. `relay` is the STOMP port of a broker."""
+def spring(
+    folder: Path, port: int, relay: int | None = None, main: str = "Application", **properties: str
+) -> Iterator[str]:
+    """Starts the class `main` with system properties, and yields its URL. `relay` is the STOMP port of a broker."""
     base = folder / f"spring-{port}"
     base.mkdir()
     log = base / "out.log"
     command = [*JAVA, "--add-opens=java.base/java.lang=ALL-UNNAMED"]
     command += [f"-Djava.io.tmpdir={base}", f"-Dport={port}"]
+    command += [f"-D{name}={value}" for name, value in properties.items()]
     if relay:
         command.append(f"-Drelay={relay}")
 
@@ -61,7 +64,7 @@ def spring(folder: Path, port: int, relay: int | None = None) -> Iterator[str]:
         output = log.read_text(errors="replace")
         return "server started" in output and "broker available: true" in output
 
-    with running([*command, "Application"], log, is_ready, timeout=180):
+    with running([*command, main], log, is_ready, timeout=180):
         yield f"ws://127.0.0.1:{port}/ws"
 
 

@@ -27,8 +27,12 @@ import org.springframework.web.socket.config.annotation.WebSocketMessageBrokerCo
 @Configuration
 public class Application extends WebSocketMessageBrokerConfigurationSupport {
     public static void main(String[] arguments) throws Exception {
+        serve(Application.class, Handlers.class);
+    }
+
+    static void serve(Class<?>... components) throws Exception {
         AnnotationConfigWebApplicationContext beans = new AnnotationConfigWebApplicationContext();
-        beans.register(Application.class, Handlers.class);
+        beans.register(components);
 
         Tomcat tomcat = new Tomcat();
         tomcat.setBaseDir(System.getProperty("java.io.tmpdir"));

@@ -1,0 +1,53 @@
+"""Successive visitors of `Notifier.java`. Each asks for a notification, and prints the message that it gets.
+
+Arguments: the application's URL, its user destination, and the number of visitors.
+"""
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from websockets.sync.client import ClientConnection, connect
+
+TIMEOUT = 60
+
+
+def expect(visitor: ClientConnection, command: str) -> str:
+    """Returns the next frame, which must have this command."""
+    # Spring forwards the line ending after a frame as a heart-beat.
+    while (frame := visitor.recv(TIMEOUT, decode=True)) == "\n":
+        pass
+    if not frame.startswith(f"{command}\n"):
+        sys.exit(f"expected {command}, got {frame!r}")
+    return frame.removesuffix("\0")
+
+
+@contextmanager
+def visit(url: str) -> Iterator[ClientConnection]:
+    """Connects without a login, and with a web host that RabbitMQ does not have as a virtual host."""
+    with connect(url, proxy=None, open_timeout=TIMEOUT) as visitor:
+        visitor.send("CONNECT\naccept-version:1.2\nhost:shop.example\n\n\0")
+        expect(visitor, "CONNECTED")
+        yield visitor
+
+
+def main(url: str, destination: str, count: str) -> None:
+    # The first is the broker's name for another visitor's destination, which ends with Spring's session id.
+    for headers in f"destination:{destination}-user1", f"destination:/user{destination}\nx-queue-name:jobs":
+        with visit(url) as visitor:
+            visitor.send(f"SUBSCRIBE\nid:0\n{headers}\nreceipt:0\n\n\0")
+            if "Access is denied" not in (error := expect(visitor, "ERROR")):
+                sys.exit(f"expected the application to refuse {headers!r}, got {error!r}")
+
+    for number in range(int(count)):
+        with visit(url) as visitor:
+            visitor.send("SUBSCRIBE\nid:0\ndestination:/app/outage\n\n\0")
+            visitor.send(f"SUBSCRIBE\nid:1\ndestination:/user{destination}\nreceipt:1\n\n\0")
+            # An exchange drops a message that precedes the subscription.
+            expect(visitor, "RECEIPT")
+            visitor.send(f"SEND\ndestination:/app/notify\n\nhello {number}\0")
+            _, _, body = expect(visitor, "MESSAGE").partition("\n\n")
+            print(body, flush=True)
+
+
+main(*sys.argv[1:])
