@@ -31,6 +31,8 @@ macro_rules! guarantees {
 const NO_RECEIPTS: &str =
     "Spring's simple broker sends no receipts, so `Ok` does not show that a frame arrived.";
 const NO_QUEUES: &str = "Spring's simple broker stores nothing, and ignores acknowledgements, prefetch and transactions.";
+const FULL_MEMORY: &str = "While its memory is full, ActiveMQ can reorder pipelined sends, which \
+    are those that do not wait for the previous receipt. We observed this, but no test repeats it.";
 const SPRING_ORDER: &str = "Only if the Spring application preserves the order of frames.";
 const USUAL_PREFIX: &str = "This holds for destinations that a Spring controller handles, and for \
     the usual broker prefixes such as `/topic` and `/queue`. With another broker prefix, set \
@@ -68,7 +70,7 @@ guarantees! {
     sending::ok_means_received: "`send` returns `Ok` only if the server has the message",
         Spring => No(NO_RECEIPTS);
     sending::order_is_kept: "Messages keep their order, including those sent while offline",
-        Spring | Relay => YesIf(SPRING_ORDER);
+        ActiveMq => YesIf(FULL_MEMORY), Spring | Relay => YesIf(SPRING_ORDER);
     sending::content_is_unchanged: "Headers and 60 kB text or binary bodies arrive unchanged";
     adaptations::binary_body_needs_no_type: "A binary body needs no `content-type`",
         Spring | Relay => YesIf(USUAL_PREFIX);
@@ -133,7 +135,8 @@ guarantees! {
         "After `ack_confirmed`, a lost connection does not redeliver the message",
         RabbitMq | Relay => YesIf(BUSY_QUORUM_QUEUE),
         Spring => Skip(NO_QUEUES);
-    acknowledging::lost_session_redelivers: "A message of a lost session is stale and is redelivered",
+    acknowledging::lost_session_redelivers:
+        "A message of a lost session is stale, and its queue redelivers it",
         Spring => No(NO_QUEUES);
     acknowledging::late_ack_takes_effect_or_fails: "After unsubscribing, `ack` takes effect or fails",
         Spring => Skip(NO_QUEUES);
@@ -146,9 +149,11 @@ guarantees! {
     acknowledging::auto_drain_loses_nothing: "`drain` loses nothing in `auto` mode",
         RabbitMq | Relay => Racy(AUTO_LOSES),
         Spring => Skip(NO_QUEUES), Artemis => Skip(NOT_SCRIPTED);
-    acknowledging::ack_on_take_loses_nothing: "`ack_on_take` removes only the messages taken",
+    acknowledging::ack_on_take_loses_nothing:
+        "On a queue, `ack_on_take` removes only the messages taken",
         Spring => Skip(NO_QUEUES);
-    acknowledging::ack_on_take_survives_reconnect: "`ack_on_take` loses nothing in a reconnect",
+    acknowledging::ack_on_take_survives_reconnect:
+        "On a queue, `ack_on_take` loses nothing in a reconnect",
         Spring => Skip(NO_QUEUES);
 
     conflicts::ack_on_take_works_while_the_handler_blocks:

@@ -39,4 +39,5 @@ mod quiet;
 mod spring_binary;
 mod spring_slow_reader;
 mod test_broker;
+mod topics;
 mod vendors;

@@ -212,6 +212,31 @@ fn full_queue_closes_the_connection_if_an_earlier_send_asked_for_a_receipt() {
 
 #[test]
 #[ignore = "needs STOMP_ACTIVEMQ"]
+fn topic_drops_the_oldest_message_once_more_than_1000_wait_beyond_the_prefetch() {
+    for (count, dropped) in [(1100, None), (1101, Some(100))] {
+        run_over_tcp(&[ActiveMq], async |f| {
+            let topic = f.queue.replace("/queue/", "/topic/");
+            let mut reader = RawSession::connect(f, Version::V1_2).await;
+            let headers = format!("ack:{INDIVIDUAL}\nactivemq.prefetchSize:100");
+            reader.confirm(&format!("SUBSCRIBE\nid:s\ndestination:{topic}\n{headers}")).await;
+            let mut sender = RawSession::connect(f, Version::V1_2).await;
+            for number in 0..count {
+                sender.confirm(&format!("SEND\ndestination:{topic}\nnumber:{number}")).await;
+            }
+            for number in (0..count).filter(|&number| Some(number) != dropped) {
+                let message = reader.wait_for(|_| true).await.unwrap();
+                let is_next = header(&message, "number") == Some(&number.to_string());
+                ensure(is_next, &format!("expected message {number}"), &message)?;
+                reader.write(&format!("ACK\nid:{}", header(&message, "ack").unwrap()), "").await;
+            }
+            sender.disconnect().await?;
+            reader.disconnect().await
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
 fn nack_without_a_receipt_fails_the_commit() {
     for mode in [CLIENT, INDIVIDUAL] {
         run_over_tcp(&[ActiveMq], async |f| {
