@@ -37,7 +37,7 @@ pub(crate) fn subscribe(
     out: &mut dyn Write,
     warn: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
-    // With `client`, which all versions have, the broker keeps what is not printed.
+    // With `client`, which all versions have, a queue keeps what is not printed.
     let default = if options.count.is_some() { AckMode::Client } else { AckMode::Auto };
     let mode = options.ack.unwrap_or(default);
     if mode == AckMode::Auto && options.count.is_some() {
@@ -61,7 +61,7 @@ pub(crate) fn subscribe(
                 is_connected = true;
                 unless_closed(driver.session().subscribe(&request))?;
             }
-            // Later messages are not acknowledged, so outside `auto` mode the broker requeues them.
+            // Later messages are not acknowledged, so outside `auto` mode a queue keeps them.
             Event::Message(message) if wanted > 0 => {
                 wanted -= 1;
                 if wanted == 0 && mode != AckMode::Auto && message.token().is_none() {

@@ -11,7 +11,7 @@ use core::time::Duration;
 /// Start from [`Limits::SERVER`] or [`Limits::CLIENT`], which are the defaults of the two roles. A
 /// server's limits are lower, because anyone can connect to it. A client should accept everything
 /// that its broker relays: an oversized message ends the session before it can be acknowledged, so
-/// the broker redelivers it and ends the next consumer's session too.
+/// the queue redelivers it and ends the next consumer's session too.
 ///
 /// ```
 /// use stomp_proto::Limits;

@@ -53,7 +53,7 @@
 //! connection ends during a pause, you get [`Activity::Ending`] as an early warning. The remaining
 //! events and `Closed` follow when you resume.
 //!
-//! **RabbitMQ closes a connection that you stop reading**, and redelivers its unacknowledged messages.
+//! **RabbitMQ closes a connection that you stop reading**, and the queues redeliver its unacknowledged messages.
 //! Before you pause a consumer, subscribe with
 //! [ACKs and a prefetch](crate::guide::pitfalls#a-slow-handler-gets-handled-messages-again), and raise
 //! `max_inbox_len` above the size of all prefetched messages, including their headers. The driver then

@@ -38,9 +38,9 @@ pub(crate) async fn work(client: Client, queue: &str, stop: impl Future) -> Resu
 
 async fn finish(job: Message) {
     if job.is_stale() {
-        return; // Its connection was lost, so the broker delivers it again.
+        return; // Its connection was lost, so the queue delivers it again.
     }
     tokio::time::sleep(Duration::from_millis(100)).await; // Your work goes here.
     println!("{:?}", job.body());
-    let _ = job.ack().await; // If this fails, the broker delivers the job again.
+    let _ = job.ack().await; // If this fails, the queue delivers the job again.
 }

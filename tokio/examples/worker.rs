@@ -20,7 +20,7 @@ pub(crate) async fn work(config: Config) -> Result<(), Error> {
         consumer.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual).prefetch(32).await?;
     while let Some(job) = jobs.next().await {
         if job.is_stale() {
-            continue; // Its connection was lost, so the broker delivers it again.
+            continue; // Its connection was lost, so the queue delivers it again.
         }
         let result = job.body().to_ascii_uppercase();
         let to = job.header("reply-to").unwrap_or("/queue/results".into());
@@ -28,7 +28,7 @@ pub(crate) async fn work(config: Config) -> Result<(), Error> {
             // If this fails too, the worker exits and the job goes back to its queue.
             publish(&producer, &job, "/queue/jobs.failed", job.body()).await?;
         }
-        let _ = job.ack().await; // If this fails, the broker delivers the job again.
+        let _ = job.ack().await; // If this fails, the queue delivers the job again.
     }
     tokio::join!(consumer.disconnect(), producer.disconnect());
     jobs.end_reason().map_or(Ok(()), |reason| Err(reason.into()))

@@ -71,7 +71,9 @@ pub enum EndReason {
     /// In two cases, consider a higher limit in `auto` mode instead:
     ///
     /// * The broker discards the backlog of a non-durable topic subscription when the session ends,
-    ///   so a reconnect loses it.
+    ///   so a reconnect loses it. ActiveMQ Classic also
+    ///   [drops all but its newest 1,000 messages](crate::guide::pitfalls#a-slow-reader-loses-messages)
+    ///   during the session, even in `auto` mode, where a prefetch makes that happen sooner.
     /// * RabbitMQ and `stomp-broker` deliver from `/temp-queue/NAME` without a SUBSCRIBE frame, so
     ///   the ack mode and the prefetch have no effect there.
     Overflow {

@@ -2,6 +2,7 @@
 // module `testing` needs a feature, so its link is the published address.
 //! [servers' pitfalls]: crate::guide::pitfalls
 //! [a-slow-job-runs-again-and-again]: crate::guide::pitfalls#a-slow-job-runs-again-and-again
+//! [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
 //! [guide-page]: crate::guide
 //! [introduction-page]: stomp_proto::guide
 //! [pitfalls-page]: crate::guide::pitfalls

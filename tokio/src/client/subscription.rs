@@ -39,7 +39,7 @@ pub struct Subscribe<'a> {
 ///
 /// Dropping it unsubscribes, as soon as no open transaction contains its acknowledgements, and
 /// discards the buffered messages. In `auto` mode they are lost. In the other modes they [go back to
-/// the broker](crate::guide#stopping), and the unacknowledged messages that you still hold can become
+/// the queue](crate::guide#stopping), and the unacknowledged messages that you still hold can become
 /// [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
 ///
 /// # Returned messages
@@ -113,9 +113,12 @@ impl<'a> Subscribe<'a> {
     /// Unless you set the [`capacity`](Self::capacity), the client buffers this many messages of any
     /// size, and the subscription cannot overflow while the broker respects the limit.
     ///
-    /// The header depends on the server's [`Profile`](crate::Profile). The limit has no effect in
-    /// `auto` mode or with Spring's simple broker, and is approximate on Artemis, which counts
-    /// bytes.
+    /// The header depends on the server's [`Profile`](crate::Profile). The limit has no effect with
+    /// Spring's simple broker, and is approximate on Artemis, which counts bytes.
+    ///
+    /// In `auto` mode it provides no flow control. But in every mode, ActiveMQ Classic
+    /// [can drop a topic's messages](crate::guide::pitfalls#a-slow-reader-loses-messages) once more
+    /// than 1,000 wait beyond the prefetch, so a lower prefetch loses them sooner.
     pub fn prefetch(mut self, count: u16) -> Self {
         self.options.prefetch = Some(count.max(1));
         self
@@ -140,11 +143,15 @@ impl<'a> Subscribe<'a> {
     /// Acknowledges each message when [`Subscription::next`] returns it. This replaces the
     /// [`ack_mode`](Self::ack_mode).
     ///
-    /// It is as convenient as [`AckMode::Auto`], but the broker keeps every message that you have
+    /// It is as convenient as [`AckMode::Auto`], but a queue keeps every message that you have
     /// not taken, and sends no more than the [`prefetch`](Self::prefetch), which defaults to 64
     /// here. So a slow reader, a lost connection or an early stop leaves the other messages in their
     /// queue, up to its [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). A crash still loses
     /// the message that you were processing.
+    ///
+    /// **On a topic, a slow reader [can still lose messages](crate::guide::pitfalls#a-slow-reader-loses-messages).**
+    /// Unless the subscription is durable, ActiveMQ Classic keeps only the prefetch and the newest
+    /// 1,000, and reports no error.
     ///
     /// It needs `client-individual` mode, which STOMP 1.0 does not define, so use [`AckMode::Client`] with a
     /// server that would treat it as `auto` and [lose the backlog](crate::guide::pitfalls#a-stomp-10-server-loses-the-backlog).
@@ -319,7 +326,7 @@ impl Subscription {
     ///
     /// In the other modes brokers refuse or ignore an ACK after UNSUBSCRIBE. So the client
     /// unsubscribes once the subscription is dropped and every message taken from it is settled or
-    /// dropped. Messages that arrive meanwhile [go back to the broker](crate::guide#stopping) then.
+    /// dropped. Messages that arrive meanwhile [go back to the queue](crate::guide#stopping) then.
     pub fn drain(&mut self) {
         if self.is_draining {
             return;
@@ -333,7 +340,7 @@ impl Subscription {
     }
 
     /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages [go back to the
-    /// broker](crate::guide#stopping), except in `auto` mode, and those that you hold can become
+    /// queue](crate::guide#stopping), except in `auto` mode, and those that you hold can become
     /// [stale](Message::is_stale). To finish them first, use [`drain`](Self::drain) instead.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! When to subscribe again after a reconnect.
 //!
 //! A refused SUBSCRIBE ends the whole session, and each reconnect redelivers the unacknowledged
-//! messages of all subscriptions. RabbitMQ deletes a quorum queue's message after 20 deliveries. So
+//! messages of all queues. RabbitMQ deletes a quorum queue's message after 20 deliveries. So
 //! the refused subscriptions take turns, and share one delay that grows fast.
 
 use core::time::Duration;

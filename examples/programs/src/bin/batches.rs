@@ -31,7 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             }
             Ok(Event::Closed(reason)) => {
                 eprintln!("{reason}");
-                // The broker delivers these messages again.
+                // The queue delivers these messages again.
                 batch.clear();
             }
             Ok(_) => {}

@@ -32,7 +32,7 @@ impl Splitter {
                 }
                 self.jobs.retain(|(_, receipts)| !receipts.is_empty());
             }
-            // The broker redelivers these jobs, so some of their words may be sent twice.
+            // The queue redelivers these jobs, so some of their words may be sent twice.
             Event::Closed(_) => self.jobs.clear(),
             _ => {}
         }

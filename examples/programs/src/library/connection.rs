@@ -47,7 +47,7 @@ pub struct Options<'a> {
 ///    whose ACKs were confirmed.
 /// 4. Close the sink.
 ///
-/// The broker then requeues the messages that have no ACK, and a RabbitMQ quorum queue deletes those
+/// A queue then redelivers the messages that have no ACK, and a RabbitMQ quorum queue deletes those
 /// that come back too often. If you leave before the queue is empty, subscribe with
 /// [`SubscribeWith`](super::Command::SubscribeWith), and a `prefetch-count` no larger than the number
 /// of messages that you will acknowledge.
