@@ -31,14 +31,33 @@ def visit(url: str) -> Iterator[ClientConnection]:
         yield visitor
 
 
-def main(url: str, destination: str, count: str) -> None:
-    # The first is the broker's name for another visitor's destination, which ends with Spring's session id.
-    for headers in f"destination:{destination}-user1", f"destination:/user{destination}\nx-queue-name:jobs":
+def check_access(url: str, destination: str) -> None:
+    """Checks that the application refuses other destinations and headers than those that it lists."""
+    inbox = f"destination:/user{destination}"
+    # The broker's name for another visitor's destination ends with Spring's session id.
+    other_inbox = f"{destination}-user1"
+    other_key = other_inbox.rpartition("/")[2]
+    refused = [
+        f"destination:{other_inbox}",
+        f"{inbox}\nx-queue-name:jobs",
+        f"{inbox}\nx-message-ttl:0\nx-dead-letter-exchange:amq.direct\nx-dead-letter-routing-key:{other_key}",
+        "destination:/topic/news\ndurable:true\nauto-delete:false",
+        "destination:/topic/news\nunknown-header:1",
+    ]
+    for headers in refused:
         with visit(url) as visitor:
             visitor.send(f"SUBSCRIBE\nid:0\n{headers}\nreceipt:0\n\n\0")
             if "Access is denied" not in (error := expect(visitor, "ERROR")):
                 sys.exit(f"expected the application to refuse {headers!r}, got {error!r}")
 
+    # The topic itself is allowed, and so are all four headers.
+    with visit(url) as visitor:
+        visitor.send("SUBSCRIBE\nid:0\ndestination:/topic/news\nack:client\nreceipt:0\n\n\0")
+        expect(visitor, "RECEIPT")
+
+
+def main(url: str, destination: str, count: str) -> None:
+    check_access(url, destination)
     for number in range(int(count)):
         with visit(url) as visitor:
             visitor.send("SUBSCRIBE\nid:0\ndestination:/app/outage\n\n\0")

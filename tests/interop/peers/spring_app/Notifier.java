@@ -67,13 +67,15 @@ public class Notifier extends WebSocketMessageBrokerConfigurationSupport {
 
     /** Restricts SUBSCRIBE. The broker cannot, because all visitors share one login there. */
     static class AccessControl extends ChannelInterceptorAdapter {
-        static final List<String> ALLOWED = Arrays.asList("/user" + DESTINATION, "/app/outage");
+        static final List<String> DESTINATIONS = Arrays.asList("/user" + DESTINATION, "/topic/news", "/app/outage");
+        // The relay forwards every header, and others can select or configure the subscription's queue.
+        static final List<String> HEADERS = Arrays.asList("id", "destination", "ack", "receipt");
 
         @Override
         public Message<?> preSend(Message<?> message, MessageChannel channel) {
             SimpMessageHeaderAccessor frame = SimpMessageHeaderAccessor.wrap(message);
-            // With x-queue-name, a subscription reads that queue, whatever its destination is.
-            boolean isAllowed = ALLOWED.contains(frame.getDestination()) && !frame.containsNativeHeader("x-queue-name");
+            boolean isAllowed = DESTINATIONS.contains(frame.getDestination())
+                && HEADERS.containsAll(frame.toNativeHeaderMap().keySet());
             if (frame.getMessageType() == SimpMessageType.SUBSCRIBE && !isAllowed) {
                 throw new SecurityException("Access is denied");
             }
