@@ -38,9 +38,9 @@ pub struct Subscribe<'a> {
 /// A [`Stream`] of the messages of a destination, which continues when the client reconnects.
 ///
 /// Dropping it unsubscribes, as soon as no open transaction contains its acknowledgements, and
-/// discards the buffered messages. In `auto` mode they are lost. In the other modes they [go back to
-/// the queue](crate::guide#stopping), and the unacknowledged messages that you still hold can become
-/// [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
+/// discards the buffered messages. In `auto` mode or on an ordinary topic they are lost. Otherwise they
+/// [go back to the queue](crate::guide#stopping), and the unacknowledged messages that you still hold can
+/// become [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
 ///
 /// # Returned messages
 ///

@@ -87,7 +87,7 @@ async fn read_burst(f: &Fixture, feed: &mut Subscription) -> Verdict<Vec<u32>> {
 }
 
 fn ensure_numbers(found: &[u32], expected: impl Iterator<Item = u32>) -> Verdict {
-    let expected = Vec::from_iter(expected);
+    let expected: Vec<_> = expected.collect();
     let what = format!("expected {} messages in order, got {}", expected.len(), found.len());
     ensure(found == expected, &what, found)
 }
