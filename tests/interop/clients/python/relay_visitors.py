@@ -42,7 +42,7 @@ def check_access(url: str, destination: str) -> None:
         f"{inbox}\nx-queue-name:jobs",
         f"{inbox}\nx-message-ttl:0\nx-dead-letter-exchange:amq.direct\nx-dead-letter-routing-key:{other_key}",
         "destination:/topic/news\ndurable:true\nauto-delete:false",
-        "destination:/topic/news\nunknown-header:1",
+        "destination:/topic/news\nprefetch-count:1",
     ]
     for headers in refused:
         with visit(url) as visitor:
