@@ -353,7 +353,8 @@ impl<'a> SubscribeRequest<'a> {
     }
 
     /// Sets the subscription's `id`. Default: a generated number. A durable subscription needs a
-    /// fixed id.
+    /// fixed id; on RabbitMQ and stomp-broker, follow
+    /// [its recipe](https://docs.rs/stomp-tokio/latest/stomp_tokio/guide/servers/#a-durable-subscription).
     ///
     /// Do not reuse an id with a different ack mode in the same session. A late message would follow
     /// the new mode, and lack a token or have its ACK rejected.

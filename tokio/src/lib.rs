@@ -45,6 +45,7 @@ pub mod testing;
 // A page links to another by its file, for readers of the repository. The first definition of a link
 // counts, so the doc comments below replace those links for rustdoc.
 /// [a-commit-applies-the-acks-of-another-transaction]: crate::guide::pitfalls#a-commit-applies-the-acks-of-another-transaction
+/// [a-durable-subscription]: crate::guide::servers#a-durable-subscription
 /// [a-failed-commit-applies-in-part]: crate::guide::pitfalls#a-failed-commit-applies-in-part
 /// [a-forwarded-message-is-refused-or-its-copy-vanishes]: crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes
 /// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack

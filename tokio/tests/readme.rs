@@ -9,6 +9,8 @@
 mod backlog;
 #[path = "readme/connecting.rs"]
 mod connecting;
+#[path = "readme/durable.rs"]
+mod durable;
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/last_job.rs"]
 mod last_job;

@@ -82,8 +82,8 @@ impl<'a> Subscribe<'a> {
 
     /// Sets the `id` header. The default is a number that counts from 1 in each client.
     ///
-    /// Give each durable subscription its own id. RabbitMQ names the queue after the topic and the
-    /// id, so two applications with the same id each get half of the messages.
+    /// On RabbitMQ and `stomp-broker`, a durable subscription needs its own id: follow
+    /// [its recipe](crate::guide::servers#a-durable-subscription).
     ///
     /// Do not reuse an id on a quorum queue: with `prefetch(1)`, RabbitMQ 4.2 can stop delivering.
     /// Use [no backslash](crate::guide::pitfalls#a-backslash-ends-the-session-or-changes-a-value) in an
@@ -194,7 +194,8 @@ impl<'a> Subscribe<'a> {
         self
     }
 
-    /// Adds a header, such as `selector` or `durable`.
+    /// Adds a header, such as `selector` or those of a
+    /// [durable subscription](crate::guide::servers#a-durable-subscription).
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.options.headers.push((name.into(), value.into()));
         self

@@ -88,7 +88,7 @@ async fn a_worker_that_keeps_exiting_acknowledges_no_job() {
 }
 
 /// Returns the URL of the virtual host in which new queues are quorum queues.
-fn quorum_url(server: &str) -> String {
+pub(crate) fn quorum_url(server: &str) -> String {
     url(server).replace("%2F", "quorum-queues")
 }
 

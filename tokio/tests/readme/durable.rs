@@ -1,0 +1,224 @@
+//! Runs the recipe for a durable subscription as several processes, and counts what each prints.
+
+use core::ops::Range;
+use core::time::Duration;
+use std::collections::BTreeSet;
+use std::process::Stdio;
+
+use futures_util::future::try_join_all;
+use stomp_tokio::{AckMode, Address, Client, Subscribe};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Lines};
+use tokio::net::{TcpListener, lookup_host};
+use tokio::process::{Child, ChildStdout};
+use tokio::time::timeout;
+
+use crate::backlog::quorum_url;
+use crate::{example, listen_again, local_url, proxy, start_broker, url, with_timeout};
+
+const TOPIC: &str = "/topic/orders";
+/// The program's default id.
+const BILLING: &str = "billing-orders";
+const SHIPPING: &str = "shipping-orders";
+/// Together these overfill the output pipes of two readers, so a reader that the test does not
+/// read from stops with unacknowledged orders.
+const ORDERS: usize = 400;
+const BODY_LEN: usize = 500;
+
+#[tokio::test]
+async fn readers_keep_their_orders_in_memory() {
+    assert_recipe_holds(&local_url(start_broker().await)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY"]
+async fn readers_keep_their_orders_in_classic_queues() {
+    for server in ["RABBITMQ", "GATEWAY"] {
+        assert_recipe_holds(&url(server)).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY, and the virtual hosts of tests/interop"]
+async fn readers_keep_their_orders_in_quorum_queues() {
+    for server in ["RABBITMQ", "GATEWAY"] {
+        assert_recipe_holds(&quorum_url(server)).await;
+    }
+}
+
+/// The checks run one after another, because they share the program's topic.
+async fn assert_recipe_holds(url: &str) {
+    assert_each_application_gets_everything(url).await;
+    assert_copies_divide_the_orders(url).await;
+    assert_restart_loses_nothing(url).await;
+    assert_reconnect_loses_nothing(url).await;
+    assert_deletion_removes_only_its_backlog(url).await;
+    assert_upgrade_finds_the_old_backlog(url).await;
+}
+
+async fn assert_each_application_gets_everything(url: &str) {
+    let readers = [Reader::start(url, &[]).await, Reader::start(url, &[SHIPPING]).await];
+    publish(url, 0..ORDERS).await;
+    for mut reader in readers {
+        for order in 0..ORDERS {
+            assert_eq!(reader.next().await, order, "{url}");
+        }
+        assert_eq!(reader.kill().await, [0; 0], "{url}");
+    }
+    delete(url, BILLING).await;
+    delete(url, SHIPPING).await;
+}
+
+async fn assert_copies_divide_the_orders(url: &str) {
+    let mut first = Reader::start(url, &[]).await;
+    let mut second = Reader::start(url, &[]).await;
+    publish(url, 0..ORDERS).await;
+    let mut orders = vec![first.next().await, second.next().await];
+    while orders.len() < ORDERS {
+        tokio::select! {
+            order = first.next() => orders.push(order),
+            order = second.next() => orders.push(order),
+        }
+    }
+    orders.sort_unstable();
+    assert_eq!(orders, Vec::from_iter(0..ORDERS), "{url}");
+    tokio::join!(first.kill(), second.kill());
+    delete(url, BILLING).await;
+}
+
+async fn assert_restart_loses_nothing(url: &str) {
+    let readers = [Reader::start(url, &[]).await, Reader::start(url, &[]).await];
+    publish(url, 0..ORDERS).await;
+    let mut missing = BTreeSet::from_iter(0..2 * ORDERS);
+    for reader in readers {
+        for order in reader.kill().await {
+            missing.remove(&order);
+        }
+    }
+    publish(url, ORDERS..2 * ORDERS).await;
+    Reader::start(url, &[]).await.assert_prints_all(missing).await;
+    delete(url, BILLING).await;
+}
+
+async fn assert_reconnect_loses_nothing(url: &str) {
+    let server = url.parse::<Address>().unwrap().to_string();
+    let broker = lookup_host(&server).await.unwrap().next().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let network = tokio::spawn(proxy(listener, broker));
+    let reader = Reader::start(&url.replace(&server, &address.to_string()), &[]).await;
+    publish(url, 0..ORDERS).await;
+
+    network.abort();
+    network.await.unwrap_err();
+    publish(url, ORDERS..2 * ORDERS).await;
+    tokio::spawn(proxy(listen_again(address).await, broker));
+    reader.assert_prints_all((0..2 * ORDERS).collect()).await;
+    delete(url, BILLING).await;
+}
+
+async fn assert_deletion_removes_only_its_backlog(url: &str) {
+    for id in [BILLING, SHIPPING] {
+        Reader::start(url, &[id]).await.kill().await;
+    }
+    publish(url, 0..ORDERS).await;
+    delete(url, BILLING).await;
+
+    let mut billing = Reader::start(url, &[]).await;
+    publish(url, ORDERS..ORDERS + 1).await;
+    assert_eq!(billing.next().await, ORDERS, "{url}");
+    billing.kill().await;
+    Reader::start(url, &[SHIPPING]).await.assert_prints_all((0..=ORDERS).collect()).await;
+    delete(url, BILLING).await;
+    delete(url, SHIPPING).await;
+}
+
+/// Follows the changelog's steps for a reader that had no id.
+async fn assert_upgrade_finds_the_old_backlog(url: &str) {
+    let old_reader = Client::connect(url).await.unwrap();
+    let mut orders = subscribe(&old_reader).await.unwrap();
+    publish(url, 0..1).await;
+    let order = with_timeout(orders.next()).await.unwrap();
+    let old_id = order.header("subscription").unwrap().into_owned();
+    old_reader.disconnect().await;
+    publish(url, 1..ORDERS).await;
+
+    let mut new_reader = Reader::start(url, &[]).await;
+    publish(url, ORDERS..ORDERS + 1).await;
+    assert_eq!(new_reader.next().await, ORDERS, "{url}");
+    Reader::start(url, &[&old_id]).await.assert_prints_all((0..=ORDERS).collect()).await;
+    delete(url, &old_id).await;
+    assert_eq!(new_reader.kill().await, [0; 0], "{url}");
+    delete(url, BILLING).await;
+}
+
+/// A running copy of the program.
+struct Reader {
+    url: String,
+    process: Child,
+    output: Lines<BufReader<ChildStdout>>,
+}
+
+impl Reader {
+    /// Starts the program, and waits until it has subscribed.
+    async fn start(url: &str, arguments: &[&str]) -> Self {
+        let mut command = example("rabbitmq_durable", url);
+        command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut process = command.spawn().unwrap();
+        let mut progress = BufReader::new(process.stderr.as_mut().unwrap()).lines();
+        with_timeout(progress.next_line()).await.unwrap();
+        let line = with_timeout(progress.next_line()).await.unwrap();
+        assert_eq!(line.as_deref(), Some("subscribed"), "{url}");
+        let output = BufReader::new(process.stdout.take().unwrap()).lines();
+        Self { url: url.to_owned(), process, output }
+    }
+
+    async fn next(&mut self) -> usize {
+        let line = timeout(Duration::from_secs(60), self.output.next_line()).await;
+        assert!(line.is_ok(), "{}: an order is missing", self.url);
+        parse_order(&line.unwrap().unwrap().unwrap())
+    }
+
+    /// Waits for these orders, in any order and with any duplicates, and then kills the program.
+    async fn assert_prints_all(mut self, mut missing: BTreeSet<usize>) {
+        while !missing.is_empty() {
+            missing.remove(&self.next().await);
+        }
+        self.kill().await;
+    }
+
+    /// Kills the program, and returns the orders that it has printed since the last `next`.
+    async fn kill(mut self) -> Vec<usize> {
+        self.process.kill().await.unwrap();
+        let mut rest = String::new();
+        self.output.into_inner().read_to_string(&mut rest).await.unwrap();
+        rest.lines().map(parse_order).collect()
+    }
+}
+
+fn parse_order(line: &str) -> usize {
+    line.trim_matches(['b', '"', ' ']).parse().unwrap()
+}
+
+async fn publish(url: &str, orders: Range<usize>) {
+    let client = Client::connect(url).await.unwrap();
+    let mut receipts = Vec::new();
+    for order in orders {
+        let send = client.send(TOPIC).header("persistent", "true");
+        receipts.push(send.body(format!("{order:<BODY_LEN$}")).start().await);
+    }
+    with_timeout(try_join_all(receipts)).await.unwrap();
+    client.disconnect().await;
+}
+
+/// Prepares a subscription with the recipe's headers, but without an id.
+fn subscribe(client: &Client) -> Subscribe<'_> {
+    let subscribe = client.subscribe(TOPIC).ack_mode(AckMode::ClientIndividual).prefetch(8);
+    subscribe.header("durable", "true").header("auto-delete", "false")
+}
+
+async fn delete(url: &str, id: &str) {
+    let client = Client::connect(url).await.unwrap();
+    let orders = with_timeout(subscribe(&client).id(id).into_future()).await.unwrap();
+    with_timeout(orders.unsubscribe_with(&[("durable", "true")])).await.unwrap();
+    client.disconnect().await;
+}
