@@ -1,6 +1,7 @@
 // The first definition of a link counts, so these replace the README's links to the guide. The
 // module `testing` needs a feature, so its link is the published address.
 //! [servers' pitfalls]: crate::guide::pitfalls
+//! [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
 //! [a-slow-job-runs-again-and-again]: crate::guide::pitfalls#a-slow-job-runs-again-and-again
 //! [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
 //! [guide-page]: crate::guide

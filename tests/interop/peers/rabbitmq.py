@@ -166,6 +166,26 @@ def _definitions():
         "definition": {"max-length": 0, "overflow": "reject-publish"},
     }
     contract_one_message = {**one_message, "vhost": "/", "pattern": "^contract-.*-one-message$"}
+    dead_letters = {"dead-letter-exchange": "", "dead-letter-routing-key": "jobs.dead"}
+    slow_jobs = {"consumer-timeout": 7_200_000}
+    # The first one matches the queues of the others too, and has the lowest priority.
+    dead_letter_policies = [
+        {
+            "vhost": "/",
+            "name": name,
+            "pattern": f"^contract-.*-{name}",
+            "apply-to": "queues",
+            "priority": priority,
+            "definition": definition,
+        }
+        for name, priority, definition in (
+            ("dead-letters", 0, dead_letters),
+            ("dead-letters-no-exchange", 1, {"dead-letter-exchange": "missing"}),
+            ("dead-letters-no-queue", 1, {**dead_letters, "dead-letter-routing-key": "missing"}),
+            ("dead-letters-timeout-alone", 1, slow_jobs),
+            ("dead-letters-timeout-with-keys", 1, {**dead_letters, **slow_jobs}),
+        )
+    ]
     return {
         "vhosts": [
             *({"name": host} for host in ("/", *OPEN_HOSTS, FULL_HOST, CLOSED_HOST)),
@@ -186,7 +206,7 @@ def _definitions():
                 "definition": {"delivery-limit": limit},
             }
             for limit in DELIVERY_LIMITS
-        ] + [one_message, always_full, contract_one_message],
+        ] + [one_message, always_full, contract_one_message, *dead_letter_policies],
         # Neither STOMP nor a policy can give a queue a single active consumer.
         "queues": [
             {

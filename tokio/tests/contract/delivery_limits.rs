@@ -10,7 +10,7 @@ use stomp_tokio::Client;
 use crate::ending::{frames_received, subscribe_and_buffer, wait_for_frames};
 use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session, fill, number};
 use crate::reconnecting::queue_of_type;
-use crate::runner::run_only;
+use crate::runner::{run_only, run_over_tcp};
 use crate::server::Server::RabbitMq;
 use crate::server::rabbitmq_version;
 
@@ -163,4 +163,32 @@ fn polling_worker_with_a_prefetch_of_one_gets_every_job() {
         client.disconnect().await;
         f.audit(&queue).await.holds([JOBS]).await
     });
+}
+
+/// The cases share the queue `jobs.dead`, so they run one after another, on one transport.
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn dead_letters_are_kept_only_if_the_effective_policy_routes_them_to_a_queue() {
+    const DEFAULT_LIMIT: u32 = 20;
+    const JOBS: u16 = 32;
+    let cases = [
+        ("dead-letters", JOBS),
+        ("dead-letters-no-exchange", 0),
+        ("dead-letters-no-queue", 0),
+        ("dead-letters-timeout-alone", 0),
+        ("dead-letters-timeout-with-keys", JOBS),
+    ];
+    for (policy, kept) in cases {
+        println!("{policy}");
+        run_over_tcp(&[RabbitMq], async |f| {
+            let dead_letters = queue_of_type(f, "/queue/jobs.dead", "classic").await;
+            let queue = queue_of_type(f, &format!("{}-{policy}", f.queue), "quorum").await;
+            fill(&f.direct_client().await, &queue, 0..JOBS.into()).await;
+            for _ in 0..=DEFAULT_LIMIT {
+                end_session_with_jobs(f, &queue, JOBS).await?;
+            }
+            f.audit(&queue).await.holds([]).await?;
+            f.audit(&dead_letters).await.holds(0..kept.into()).await
+        });
+    }
 }
