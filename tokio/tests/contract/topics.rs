@@ -7,7 +7,8 @@ use stomp_tokio::{AckMode, Client, Error, Subscribe, Subscription, SubscriptionS
 use tokio::time::sleep;
 
 use crate::fixture::{
-    Fixture, Verdict, all_confirmed, ensure, ensure_no_message, ensure_one_session, number, padded,
+    Fixture, Verdict, all_confirmed, ensure, ensure_no_message, ensure_one_session, fill, number,
+    padded,
 };
 use crate::runner::run_only;
 use crate::server::Server::{ActiveMq, RabbitMq, StompBroker, Testing};
@@ -148,6 +149,43 @@ fn durable_subscription_and_virtual_topic_keep_a_burst_in_order() {
             f.go_online(&reader).await;
             let mut feed = kind.subscribe(f, &reader).ack_on_take().await.unwrap();
             ensure_numbers(&read_burst(f, &mut feed).await?, 0..BURST)
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn durable_backlog_is_deleted_by_another_topic_or_selector() {
+    const BACKLOG: u32 = 100;
+    // Both topics and both selectors match every message.
+    const SELECTOR: &str = "kind IS NULL";
+    let cases = [
+        ("orders", SELECTOR, 0..BACKLOG),
+        ("*", SELECTOR, 0..0),
+        ("orders", "kind IS NULL OR kind = 'a'", 0..0),
+    ];
+    for (new_topic, new_selector, kept) in cases {
+        println!("{new_topic} {new_selector}");
+        run_only(&[ActiveMq], async |f| {
+            let prefix = Kind::DurableTopic.destination(f);
+            let reader = connect_reader(f).await;
+            let subscribe = |topic: &str, selector: &str| {
+                reader
+                    .subscribe(format!("{prefix}.{topic}"))
+                    .header("activemq.subscriptionName", "feed")
+                    .header("selector", selector)
+                    .ack_on_take()
+            };
+            let orders = format!("{prefix}.orders");
+            subscribe("orders", SELECTOR).await.unwrap().unsubscribe().await.unwrap();
+            fill(&reader, &orders, 0..BACKLOG).await;
+
+            let mut feed = subscribe(new_topic, new_selector).await.unwrap();
+            fill(&reader, &orders, BACKLOG..BACKLOG + 1).await;
+            let messages = f.take(&mut feed, kept.len() + 1).await?;
+            let numbers: Vec<_> = messages.iter().map(number).collect();
+            ensure_numbers(&numbers, kept.clone().chain([BACKLOG]))?;
+            ensure_no_message(&mut feed).await
         });
     }
 }
