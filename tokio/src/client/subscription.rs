@@ -327,7 +327,8 @@ impl Subscription {
     ///
     /// In the other modes brokers refuse or ignore an ACK after UNSUBSCRIBE. So the client
     /// unsubscribes once the subscription is dropped and every message taken from it is settled or
-    /// dropped. Messages that arrive meanwhile [go back to the queue](crate::guide#stopping) then.
+    /// dropped. Messages that arrive meanwhile [go back to the queue](crate::guide#stopping) then,
+    /// except on an ordinary topic, where they are lost.
     pub fn drain(&mut self) {
         if self.is_draining {
             return;
@@ -341,8 +342,9 @@ impl Subscription {
     }
 
     /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages [go back to the
-    /// queue](crate::guide#stopping), except in `auto` mode, and those that you hold can become
-    /// [stale](Message::is_stale). To finish them first, use [`drain`](Self::drain) instead.
+    /// queue](crate::guide#stopping), except in `auto` mode or on an ordinary topic, where they are
+    /// lost. Those that you hold can become [stale](Message::is_stale). To finish them first, use
+    /// [`drain`](Self::drain) instead.
     ///
     /// # Errors
     ///
