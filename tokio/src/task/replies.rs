@@ -1,6 +1,8 @@
 //! The requests that wait for a reply on the reply queue of the client.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::time::Instant;
 
 use stomp_proto::{SharedStr, UsageError};
 use tokio::sync::oneshot;
@@ -23,7 +25,9 @@ pub(super) struct Replies {
 
 impl Replies {
     pub(super) fn new(queue: Option<String>) -> Self {
-        let prefix = format!("{:016x}-", fastrand::u64(..));
+        // The application can seed fastrand, and forked processes share the keys of `RandomState`,
+        // so hash the time too. Unlike tokio's clock, this one cannot be paused.
+        let prefix = format!("{:016x}-", RandomState::new().hash_one(Instant::now()));
         let queue = queue.unwrap_or_else(|| format!("/temp-queue/{prefix}replies"));
         Self { queue, prefix, waiting: BTreeMap::new() }
     }

@@ -31,6 +31,31 @@ async fn each_request_gets_its_own_reply_in_each_session_and_a_late_reply_is_dro
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_program_that_seeds_fastrand_does_not_get_the_reply_to_its_previous_run() {
+    let broker = Broker::new();
+    let service = broker.config().connect().await.unwrap();
+    let mut requests = service.subscribe("/queue/service").await.unwrap();
+    let start_run = async || {
+        fastrand::seed(7);
+        broker.config().reply_queue("/queue/replies").connect().await.unwrap()
+    };
+
+    let first = start_run().await;
+    let unanswered = first.request("/queue/service", "old").timeout(secs(3)).await;
+    assert_eq!(unanswered.unwrap_err(), Error::TimedOut);
+    first.disconnect().await;
+
+    let second = start_run().await;
+    let (reply, ()) =
+        tokio::join!(within_a_second(second.request("/queue/service", "new")), async {
+            for request in [requests.next().await.unwrap(), requests.next().await.unwrap()] {
+                request.reply().unwrap().body(request.body().clone()).await.unwrap();
+            }
+        });
+    assert_eq!(reply.unwrap().body(), "new");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_request_that_can_get_no_reply_fails_at_once() {
     let broker = Broker::new();
     broker.refuse("/refused");
