@@ -44,13 +44,15 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 ///
 /// ```
 /// use stomp_tokio::Driver;
-/// use stomp_tokio::proto::server::{ConnectResponse, Event, Server, ServerConfig};
+/// use stomp_tokio::proto::server::{ConnectResponse, ErrorResponse, Event, Server, ServerConfig};
 /// use tokio::time::Instant;
 /// # use tokio::io::{AsyncReadExt, AsyncWriteExt};
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let (stream, mut peer) = tokio::io::duplex(1024);
 /// # peer.write_all(b"CONNECT\n\n\0SEND\ndestination:/a\nreceipt:1\n\nhi\0").await?;
+/// # peer.write_all(b"BEGIN\ntransaction:t\n\n\0SEND\ndestination:/a\ntransaction:t\n\nho\0").await?;
+/// # peer.write_all(b"COMMIT\ntransaction:t\n\n\0").await?;
 /// # peer.shutdown().await?;
 ///
 /// let server = Server::<_, ()>::new(ServerConfig::new(), Instant::now());
@@ -64,12 +66,15 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 ///             server.confirm(responder);
 ///         }
 ///         Event::Disconnect { responder, .. } => server.confirm(responder),
-///         _ => {}
+///         Event::Closed { reason, .. } => println!("{reason}"),
+///         // Ignoring a request, such as COMMIT, would lose it without the client noticing.
+///         _ => server.fail(None, &ErrorResponse::new("not supported")),
 ///     }
 /// }
 /// # let mut output = String::new();
 /// # peer.read_to_string(&mut output).await?;
 /// # assert!(output.contains("receipt-id:1"));
+/// # assert!(output.contains("ERROR\nmessage:not supported"), "{output}");
 /// # Ok(())
 /// # }
 /// ```
