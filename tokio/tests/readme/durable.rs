@@ -80,7 +80,7 @@ async fn assert_copies_divide_the_orders(url: &str) {
         }
     }
     orders.sort_unstable();
-    assert_eq!(orders, Vec::from_iter(0..ORDERS), "{url}");
+    assert_eq!(orders, (0..ORDERS).collect::<Vec<_>>(), "{url}");
     tokio::join!(first.kill(), second.kill());
     delete(url, BILLING).await;
 }
@@ -88,7 +88,7 @@ async fn assert_copies_divide_the_orders(url: &str) {
 async fn assert_restart_loses_nothing(url: &str) {
     let readers = [Reader::start(url, &[]).await, Reader::start(url, &[]).await];
     publish(url, 0..ORDERS).await;
-    let mut missing = BTreeSet::from_iter(0..2 * ORDERS);
+    let mut missing: BTreeSet<_> = (0..2 * ORDERS).collect();
     for reader in readers {
         for order in reader.kill().await {
             missing.remove(&order);
