@@ -85,7 +85,9 @@ impl<'a> Subscribe<'a> {
     /// On RabbitMQ and `stomp-broker`, a durable subscription needs its own id: follow
     /// [its recipe](crate::guide::servers#a-durable-subscription).
     ///
-    /// Do not reuse an id on a quorum queue: with `prefetch(1)`, RabbitMQ 4.2 can stop delivering.
+    /// Within one session, do not reuse an id on a quorum queue: with `prefetch(1)`, RabbitMQ 4.2
+    /// can stop delivering.
+    ///
     /// Use [no backslash](crate::guide::pitfalls#a-backslash-ends-the-session-or-changes-a-value) in an
     /// id, because RabbitMQ's messages then cannot be acknowledged.
     ///
