@@ -203,7 +203,7 @@ impl Outbox {
     }
 
     /// Performs one vectored write, removes the written bytes, and returns their number. It does
-    /// not flush.
+    /// not flush. If the outbox is empty, the writer gets one empty buffer.
     ///
     /// On Linux, a vectored write to a socket can raise SIGPIPE after the peer has left. Rust
     /// programs ignore that signal, and a host in another language must do so too.
@@ -218,8 +218,7 @@ impl Outbox {
     #[cfg(feature = "std")]
     pub fn write_to(&mut self, writer: &mut impl std::io::Write) -> std::io::Result<usize> {
         let mut slices = [std::io::IoSlice::new(&[]); 16];
-        let filled = self.chunks_vectored(&mut slices);
-        let written = writer.write_vectored(slices.get(..filled).unwrap_or_default())?;
+        let written = writer.write_vectored(self.slices_to_write(&mut slices))?;
         self.advance(written);
         Ok(written)
     }
@@ -227,16 +226,29 @@ impl Outbox {
     /// Calls a non-blocking vectored write once, and removes the bytes that it accepts.
     ///
     /// This implements [`Transport::poll_write`](crate::driver::Transport::poll_write) for a byte
-    /// stream. Nothing is removed if `write` is pending or fails. The note on SIGPIPE at
-    /// [`write_to`](Self::write_to) applies here too.
+    /// stream. Nothing is removed if `write` is pending or fails. The notes on an empty outbox and on
+    /// SIGPIPE at [`write_to`](Self::write_to) apply here too.
     #[cfg(feature = "std")]
     pub fn poll_write_with(
         &mut self,
         write: impl FnOnce(&[std::io::IoSlice<'_>]) -> core::task::Poll<std::io::Result<usize>>,
     ) -> core::task::Poll<std::io::Result<()>> {
         let mut slices = [std::io::IoSlice::new(&[]); 64];
-        let filled = self.chunks_vectored(&mut slices);
-        write(slices.get(..filled).unwrap_or_default()).map_ok(|len| self.advance(len))
+        write(self.slices_to_write(&mut slices)).map_ok(|len| self.advance(len))
+    }
+
+    /// Fills an array of empty slices with the first chunks, and returns the part to write.
+    ///
+    /// An empty outbox gives one empty slice, because `writev` on macOS fails without any. The write
+    /// is not skipped, because a TLS stream can use it to make progress, and a poll loop would lose
+    /// its `Pending`.
+    #[cfg(feature = "std")]
+    fn slices_to_write<'a, 'b>(
+        &'a self,
+        slices: &'b mut [std::io::IoSlice<'a>],
+    ) -> &'b [std::io::IoSlice<'a>] {
+        let filled = self.chunks_vectored(slices);
+        slices.get(..filled.max(1)).unwrap_or_default()
     }
 
     /// Returns how many bytes the driver has taken for writing since the session began.

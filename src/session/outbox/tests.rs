@@ -296,6 +296,62 @@ fn a_write_that_fails_takes_nothing_and_is_not_repeated() {
     assert_eq!(writer.written, expected);
 }
 
+/// A writer that accepts everything, and records the lengths of the buffers of each call.
+#[cfg(feature = "std")]
+#[derive(Default)]
+struct Recording {
+    calls: Vec<Vec<usize>>,
+}
+
+#[cfg(feature = "std")]
+impl std::io::Write for Recording {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.write_vectored(&[std::io::IoSlice::new(bytes)])
+    }
+
+    fn write_vectored(&mut self, slices: &[std::io::IoSlice<'_>]) -> std::io::Result<usize> {
+        self.calls.push(slices.iter().map(|slice| slice.len()).collect());
+        Ok(slices.iter().map(|slice| slice.len()).sum())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+/// On macOS, `writev` fails if it gets no buffer.
+#[cfg(feature = "std")]
+#[test]
+fn write_to_passes_one_empty_buffer_only_if_the_outbox_is_empty() {
+    let mut outbox = Outbox::new();
+    let mut writer = Recording::default();
+    assert_eq!(outbox.write_to(&mut writer).unwrap(), 0);
+    outbox.beat();
+    assert_eq!(outbox.write_to(&mut writer).unwrap(), 1);
+    assert_eq!(outbox.write_to(&mut writer).unwrap(), 0);
+    assert_eq!(writer.calls, [[0], [1], [0]]);
+}
+
+#[cfg(feature = "std")]
+#[test]
+fn poll_write_with_passes_one_empty_buffer_only_if_the_outbox_is_empty() {
+    use core::task::Poll;
+    use std::io::Write;
+
+    let mut writer = Recording::default();
+    let mut write = |outbox: &mut Outbox| {
+        let polled = outbox.poll_write_with(|slices| Poll::Ready(writer.write_vectored(slices)));
+        assert!(matches!(polled, Poll::Ready(Ok(()))));
+    };
+    let mut outbox = Outbox::new();
+    write(&mut outbox);
+    outbox.beat();
+    write(&mut outbox);
+    write(&mut outbox);
+    assert_eq!(writer.calls, [[0], [1], [0]]);
+    assert!(outbox.poll_write_with(|_| Poll::Pending).is_pending());
+}
+
 proptest! {
     #[test]
     fn all_ways_of_draining_give_the_same_bytes(takes in prop::collection::vec(0..5000usize, 1..8)) {
