@@ -30,7 +30,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     match verify(VersionSet::ALL, answer.and_then(|name| name.to_str().ok())) {
         // From here on, another version in CONNECTED is an error.
         Answer::Negotiated(version) => config = config.subprotocol(version),
-        // `tokio-tungstenite` refuses an answer without a subprotocol; other libraries accept it.
+        // `tokio-tungstenite` refuses an answer without a subprotocol.
         Answer::None => {}
         other => return Err(format!("wrong subprotocol: {other:?}").into()),
     }
