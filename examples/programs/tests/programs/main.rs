@@ -18,6 +18,7 @@ mod hello;
 mod library;
 mod listed;
 mod login;
+mod publisher;
 mod quorum;
 mod rabbitmq;
 // It counts file descriptors and threads in /proc.

@@ -1,0 +1,70 @@
+//! A blocking publisher, explained by the guide page "Inside your own library".
+
+use std::io::{self, ErrorKind};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use stomp_proto::blocking::Driver;
+use stomp_proto::client::{Event, SendRequest};
+use stomp_proto::{Client, ClientConfig, CloseReason};
+
+pub struct Publisher {
+    driver: Driver<Client>,
+}
+
+impl Publisher {
+    /// Logs in to the virtual host `host`. `timeout` limits each call of `publish`.
+    pub fn open(
+        socket: TcpStream,
+        host: &str,
+        (login, passcode): (&str, &str),
+        timeout: Duration,
+    ) -> io::Result<Self> {
+        let config = ClientConfig::new(host).login(login).passcode(passcode);
+        let client = Client::new(config.receipt_timeout(timeout), Instant::now()).map_err(error)?;
+        let mut driver = Driver::new(client, socket)?;
+        while !matches!(check(driver.next_event())?, Event::Connected(_)) {}
+        Ok(Self { driver })
+    }
+
+    /// Sends a persistent message, and waits until the broker has accepted it.
+    pub fn publish(&mut self, destination: &str, body: &[u8]) -> io::Result<()> {
+        // Messages that timed out may have filled the outbox, so let the driver write first.
+        while let Ok(event) = self.driver.next_event_timeout(Duration::ZERO) {
+            check(Some(event))?;
+        }
+        let client = self.driver.session();
+        let receipt = client.next_receipt();
+        let request = SendRequest::new(destination).header("persistent", "true").receipt(receipt);
+        client.send(&request.body(body.to_vec())).map_err(error)?;
+        loop {
+            match check(self.driver.next_event())? {
+                // The receipt of a message that timed out can still arrive, so compare the ids.
+                Event::Receipt(id) if id == receipt => return Ok(()),
+                Event::ReceiptOverdue(_) => return Err(ErrorKind::TimedOut.into()),
+                _ => {}
+            }
+        }
+    }
+
+    /// Sends DISCONNECT, and waits for the end of the session.
+    pub fn close(mut self) -> io::Result<()> {
+        self.driver.session().disconnect(Instant::now()).map_err(error)?;
+        while !matches!(check(self.driver.next_event())?, Event::Closed(_)) {}
+        Ok(())
+    }
+}
+
+/// Returns an error if the session has ended for any reason other than DISCONNECT.
+fn check(event: Option<Event>) -> io::Result<Event> {
+    match event {
+        Some(Event::Closed(reason)) if reason != CloseReason::Disconnected => Err(error(reason)),
+        Some(event) => Ok(event),
+        None => Err(ErrorKind::NotConnected.into()),
+    }
+}
+
+/// Keeps only the text, so that callers cannot depend on a type of stomp-proto.
+fn error(cause: impl std::error::Error) -> io::Error {
+    io::Error::other(cause.to_string())
+}
