@@ -10,7 +10,7 @@ use stomp_tokio::{AckMode, Address, Client, Subscribe};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Lines};
 use tokio::net::{TcpListener, lookup_host};
 use tokio::process::{Child, ChildStdout};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::backlog::quorum_url;
 use crate::{example, listen_again, local_url, proxy, start_broker, url, with_timeout};
@@ -53,6 +53,7 @@ async fn assert_recipe_holds(url: &str) {
     assert_reconnect_loses_nothing(url).await;
     assert_deletion_removes_only_its_backlog(url).await;
     assert_upgrade_finds_the_old_backlog(url).await;
+    assert_old_reader_finishes_a_shared_backlog(url).await;
 }
 
 async fn assert_each_application_gets_everything(url: &str) {
@@ -151,6 +152,43 @@ async fn assert_upgrade_finds_the_old_backlog(url: &str) {
     delete(url, BILLING).await;
 }
 
+/// Follows the changelog's step for a reader that had neither an id nor `auto-delete:false`.
+async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
+    let old_reader = Client::connect(url).await.unwrap();
+    let mut orders = subscribe_with_only_durable(&old_reader).await.unwrap();
+    publish(url, 0..ORDERS).await;
+    let new_reader = Reader::start(url, &[]).await;
+    publish(url, ORDERS..2 * ORDERS).await;
+    for expected in 0..2 * ORDERS {
+        let order = with_timeout(orders.next()).await.unwrap();
+        assert_eq!(order.body().trim_ascii(), expected.to_string().as_bytes(), "{url}");
+        order.ack().await.unwrap();
+    }
+
+    // The old queue is deleted with its reader, so the three steps would not find this order.
+    let last = 2 * ORDERS;
+    publish(url, last..last + 1).await;
+    let order = with_timeout(orders.next()).await.unwrap();
+    let old_id = order.header("subscription").unwrap().into_owned();
+    let refused = Client::connect(url).await.unwrap();
+    let result = with_timeout(subscribe(&refused).id(old_id.clone()).into_future()).await;
+    assert!(result.unwrap_err().to_string().contains("precondition_failed"), "{url}");
+    refused.disconnect().await;
+    old_reader.disconnect().await;
+    // RabbitMQ deletes the queue in the background, and can refuse a SEND meanwhile.
+    sleep(Duration::from_secs(2)).await;
+    let separate = Client::connect(url).await.unwrap();
+    let mut orders = subscribe_with_only_durable(&separate).id(old_id).await.unwrap();
+    publish(url, last + 1..last + 2).await;
+    let order = with_timeout(orders.next()).await.unwrap();
+    assert_eq!(order.body().trim_ascii(), (last + 1).to_string().as_bytes(), "{url}");
+    with_timeout(orders.unsubscribe_with(&[("durable", "true")])).await.unwrap();
+    separate.disconnect().await;
+
+    new_reader.assert_prints_all((ORDERS..last + 2).collect()).await;
+    delete(url, BILLING).await;
+}
+
 /// A running copy of the program.
 struct Reader {
     url: String,
@@ -212,8 +250,12 @@ async fn publish(url: &str, orders: Range<usize>) {
 
 /// Prepares a subscription with the recipe's headers, but without an id.
 fn subscribe(client: &Client) -> Subscribe<'_> {
+    subscribe_with_only_durable(client).header("auto-delete", "false")
+}
+
+fn subscribe_with_only_durable(client: &Client) -> Subscribe<'_> {
     let subscribe = client.subscribe(TOPIC).ack_mode(AckMode::ClientIndividual).prefetch(8);
-    subscribe.header("durable", "true").header("auto-delete", "false")
+    subscribe.header("durable", "true")
 }
 
 async fn delete(url: &str, id: &str) {
