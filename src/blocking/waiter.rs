@@ -48,7 +48,7 @@ pub(super) struct Signal {
 
 impl Waiter {
     pub(super) fn new(socket: Arc<TcpStream>, uses_thread: bool) -> io::Result<Self> {
-        socket.set_read_timeout(None)?;
+        ignore_reset(socket.set_read_timeout(None))?;
         socket.set_nonblocking(true)?;
         let (sender, wake_ups) = sync_channel(1);
         let signal = Arc::new(Signal {
@@ -129,6 +129,15 @@ impl Wake for Signal {
     fn wake(self: Arc<Self>) {
         // If the channel is full, a wake-up is already pending.
         let _ = self.wake_ups.try_send(());
+    }
+}
+
+/// Ignores the refusal of an option by a socket that the peer has reset: `EINVAL` on macOS, and
+/// `ECONNRESET` on FreeBSD. Reading that socket still gives its remaining input, and then the end.
+pub(super) fn ignore_reset(result: io::Result<()>) -> io::Result<()> {
+    match result.as_ref().map_err(io::Error::kind) {
+        Err(ErrorKind::InvalidInput | ErrorKind::ConnectionReset) => Ok(()),
+        _ => result,
     }
 }
 

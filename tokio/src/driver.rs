@@ -102,7 +102,7 @@ impl<S: Session<Instant = Instant>> Driver<S, ByteStream<TcpStream>> {
     ///
     /// # Errors
     ///
-    /// Fails if `TCP_NODELAY` cannot be set.
+    /// Fails if `TCP_NODELAY` cannot be set for a reason other than a reset by the peer.
     pub fn tcp(session: S, socket: TcpStream) -> io::Result<Self> {
         crate::transport::configure_tcp(&socket)?;
         Ok(Self::new(session, socket))

@@ -6,6 +6,8 @@ use std::io::{self, ErrorKind};
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::TcpStream;
 
+use super::tcp::ignore_reset;
+
 /// Keepalive settings that the system has accepted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Keepalive {
@@ -36,7 +38,7 @@ impl Keepalive {
     }
 
     pub(crate) fn enable(self, stream: &TcpStream) -> io::Result<()> {
-        SockRef::from(stream).set_tcp_keepalive(&self.settings())
+        ignore_reset(SockRef::from(stream).set_tcp_keepalive(&self.settings()))
     }
 
     fn settings(self) -> TcpKeepalive {

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use core::pin::{Pin, pin};
 use core::task::{Context, Poll, ready};
-use std::io::{self, IoSlice};
+use std::io::{self, ErrorKind, IoSlice};
 
 use bytes::{Buf, BufMut, BytesMut};
 use stomp_proto::Outbox;
@@ -28,7 +28,16 @@ pub(crate) fn configure(stream: &TcpStream) -> io::Result<()> {
     if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(128 << 10) {
         tracing::debug!(%error, "cannot set TCP_NOTSENT_LOWAT");
     }
-    stream.set_nodelay(true)
+    ignore_reset(stream.set_nodelay(true))
+}
+
+/// Ignores the refusal of an option by a socket that the peer has reset: `EINVAL` on macOS, and
+/// `ECONNRESET` on FreeBSD. Reading that socket still gives its remaining input, and then the end.
+pub(super) fn ignore_reset(result: io::Result<()>) -> io::Result<()> {
+    match result.as_ref().map_err(io::Error::kind) {
+        Err(ErrorKind::InvalidInput | ErrorKind::ConnectionReset) => Ok(()),
+        _ => result,
+    }
 }
 
 pub(crate) struct Tcp {

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::pin::{Pin, pin};
 use core::task::{Context, Poll};
-use std::io;
+use std::io::{self, ErrorKind};
 
 use bytes::{BufMut, BytesMut};
 use stomp_proto::Outbox;
@@ -29,14 +29,23 @@ const MAX_READ_LEN: usize = 64 << 10;
 ///
 /// # Errors
 ///
-/// Fails if `TCP_NODELAY` cannot be set.
+/// Fails if `TCP_NODELAY` cannot be set for a reason other than a reset by the peer.
 pub fn configure_tcp(socket: &TcpStream) -> io::Result<()> {
     // Some sandboxes lack this option, and the connection works without it.
     #[cfg(any(target_os = "linux", target_os = "android"))]
     if let Err(error) = socket2::SockRef::from(socket).set_tcp_notsent_lowat(16 << 10) {
         tracing::debug!(%error, "cannot set TCP_NOTSENT_LOWAT");
     }
-    socket.set_nodelay(true)
+    ignore_reset(socket.set_nodelay(true))
+}
+
+/// Ignores the refusal of an option by a socket that the peer has reset: `EINVAL` on macOS, and
+/// `ECONNRESET` on FreeBSD. Reading that socket still gives its remaining input, and then the end.
+pub(crate) fn ignore_reset(result: io::Result<()>) -> io::Result<()> {
+    match result.as_ref().map_err(io::Error::kind) {
+        Err(ErrorKind::InvalidInput | ErrorKind::ConnectionReset) => Ok(()),
+        _ => result,
+    }
 }
 
 /// A [`Transport`] over any tokio byte stream, such as TCP, TLS or a Unix socket.

@@ -10,6 +10,8 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::transport::ignore_reset;
+
 /// The delay before the next address is tried in parallel (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
 
@@ -55,7 +57,7 @@ impl Candidates {
         addresses.retain(|address| *address != chosen);
         self.0 = Some(addresses);
         // A request is often one small frame, which Nagle's algorithm would delay.
-        socket.set_nodelay(true)?;
+        ignore_reset(socket.set_nodelay(true))?;
         if let Err(error) = SockRef::from(&socket).set_tcp_keepalive(&keepalive()) {
             tracing::debug!(%error, "cannot enable TCP keepalive");
         }
