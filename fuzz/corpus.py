@@ -52,7 +52,7 @@ def generated(target: str) -> list[bytes]:
     """Returns the inputs that fuzzing can start from. They are the same in every run."""
     noise = random.Random(1).randbytes
     streams = {direction: set(codec_vectors()) for direction in ("c2s", "s2c")}
-    for capture in (ROOT / "tests/captures").glob("*.txt"):
+    for capture in (ROOT / "tests/captures").glob("[!.]*.txt"):
         for direction, data in captured_streams(capture.read_text(encoding="utf-8")):
             streams[direction].add(data)
     frames = sorted(streams["c2s"] | streams["s2c"])

@@ -103,7 +103,7 @@ def line_counts(lcov: str) -> dict[tuple[Path, int], int]:
 
 def public_methods() -> Iterator[tuple[str, tuple[Path, int]]]:
     """Yields the name of each method, and the file and line where it starts."""
-    for file in (ROOT / "src").rglob("*.rs"):
+    for file in (ROOT / "src").rglob("[!.]*.rs"):
         block = None
         for number, line in enumerate(file.read_text(encoding="utf-8").splitlines(), 1):
             block = None if line == "}" else block or IMPL.match(line)

@@ -18,7 +18,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--check", action="store_true", help="write nothing; fail if frames.tsv differs")
     options = parser.parse_args()
-    rows = [row for path in sorted(HERE.glob("*.txt"), key=lambda path: path.stem) for row in rows_of(path)]
+    rows = [row for path in sorted(HERE.glob("[!.]*.txt"), key=lambda path: path.stem) for row in rows_of(path)]
     table = "".join("\t".join(map(str, row)) + "\n" for row in [COLUMNS, *rows])
     if not options.check:
         (HERE / "frames.tsv").write_text(table, encoding="ascii", newline="\n")

@@ -61,8 +61,7 @@ replay!(
 
 #[test]
 fn every_target_is_replayed() {
-    for file in fs::read_dir(fuzz_folder("fuzz_targets")).unwrap() {
-        let path = file.unwrap().path();
+    for path in stomp_test::folder::entries(fuzz_folder("fuzz_targets")) {
         assert!(TARGETS.contains(&path.file_stem().unwrap().to_str().unwrap()), "{path:?}");
     }
 }

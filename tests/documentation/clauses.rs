@@ -60,8 +60,7 @@ fn clauses(text: &str) -> Vec<String> {
 }
 
 fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
+    for path in stomp_test::folder::entries(directory) {
         if path.is_dir() {
             if path.file_name().is_some_and(|name| name != "target") {
                 sources(&path, found);

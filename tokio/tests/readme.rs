@@ -103,9 +103,8 @@ fn the_pages_show_the_examples_verbatim() {
         include_str!("../src/guide/guide.md"),
         include_str!("../src/guide/servers.md")
     );
-    let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").read_dir().unwrap();
-    let examples: Vec<_> =
-        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    let files = stomp_test::folder::entries(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"));
+    let examples: Vec<_> = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
     // The other blocks run as doc tests.
     assert_eq!(pages.matches("```rust,").count(), examples.len());
     for example in examples {

@@ -109,6 +109,5 @@ fn sections() -> Vec<(String, String)> {
 }
 
 fn files() -> Vec<PathBuf> {
-    let entries = fs::read_dir(EVENTS).expect("the events");
-    entries.map(|entry| entry.expect("a file").path()).collect()
+    stomp_test::folder::entries(EVENTS).collect()
 }

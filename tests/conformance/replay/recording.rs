@@ -37,8 +37,7 @@ pub(crate) struct Read {
 /// All connections of all captures.
 pub(crate) fn all() -> impl Iterator<Item = &'static Recording> {
     static ALL: LazyLock<Vec<Recording>> = LazyLock::new(|| {
-        let files =
-            fs::read_dir(CAPTURES).expect("captures").map(|entry| entry.expect("a file").path());
+        let files = stomp_test::folder::entries(CAPTURES);
         let files = files.filter(|path| path.extension() == Some("txt".as_ref()));
         let mut all: Vec<_> = files.flat_map(connections).collect();
         all.sort_by_key(|recording| recording.capture.clone());

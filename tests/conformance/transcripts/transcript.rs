@@ -20,8 +20,7 @@ pub(crate) struct Step<'a> {
 
 impl Transcript {
     pub(crate) fn all() -> Vec<Self> {
-        let files = fs::read_dir(DIRECTORY).expect("the transcripts").map(|entry| {
-            let path = entry.expect("a file").path();
+        let files = stomp_test::folder::entries(DIRECTORY).map(|path| {
             let transcript: Value =
                 serde_json::from_slice(&fs::read(&path).expect("read")).expect("JSON");
             assert!(path.ends_with(required_text(&transcript, "id").to_lowercase() + ".json"));

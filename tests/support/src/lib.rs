@@ -14,6 +14,7 @@
 //! | `decoding`, `expect`, `naive` | decoding in every chunking, and a reference decoder | codec tests, fuzz targets |
 //! | `peer` | a scripted peer on a real socket; a closed port | `driver_leaks`, `sockets`, `programs`, `readme`, `tls` |
 //! | `process` | a child process with captured output | `programs`, `stories`, `hostile` |
+//! | `folder` | lists a folder without its hidden files | suites that read data, sources or docs |
 //! | `open_files` | raises the limit on open files | `peer`, `process`, suites with sockets or many runtimes |
 
 extern crate alloc;
@@ -27,6 +28,7 @@ pub mod describe;
 pub mod driver;
 pub mod end;
 pub mod expect;
+pub mod folder;
 pub mod heart_beat_check;
 pub mod model;
 pub mod naive;

@@ -248,7 +248,7 @@ fn name_of(text: &str) -> Option<&str> {
 
 /// The source files, without the guide, which defines no types.
 fn source_files(directory: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let entries = stomp_test::folder::entries(directory);
     let compiled = entries.filter(|path| !path.ends_with("guide"));
     let files = |path: PathBuf| if path.is_dir() { source_files(&path) } else { vec![path] };
     compiled.flat_map(files).collect()

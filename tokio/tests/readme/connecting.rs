@@ -71,8 +71,8 @@ async fn refuse(listener: TcpListener) {
 }
 
 fn names() -> impl Iterator<Item = String> {
-    let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").read_dir().unwrap();
-    files.map(|file| file.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned())
+    let files = stomp_test::folder::entries(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"));
+    files.map(|file| file.file_stem().unwrap().to_str().unwrap().to_owned())
 }
 
 fn start(name: &str, broker: SocketAddr) -> Child {
