@@ -69,7 +69,9 @@ async fn proxy(listener: TcpListener, broker: SocketAddr) {
     while let Ok((mut client, _)) = listener.accept().await {
         connections.spawn(async move {
             let mut broker = TcpStream::connect(broker).await.unwrap();
-            client.set_nodelay(true).and(broker.set_nodelay(true)).unwrap();
+            // macOS refuses this if the client has already reset its connection.
+            let _ = client.set_nodelay(true);
+            broker.set_nodelay(true).unwrap();
             drop(copy_bidirectional(&mut client, &mut broker).await);
         });
     }

@@ -17,9 +17,11 @@ pub(crate) const UPPER_CASE_CREDENTIALS: [&str; 2] = ["MARKEDLOGIN", "MARKEDPASS
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// A write that blocks this long counts as stalled.
 const STALL: Duration = Duration::from_secs(5);
-/// [`Peer::flood_until_stalled`] gives up after `PAUSES` consecutive writes that each block this long.
+/// [`Peer::flood_until_stalled`] gives up after `PAUSES` consecutive periods of this length without progress.
 const PAUSE: Duration = Duration::from_millis(400);
 const PAUSES: u32 = 5;
+/// The delay before a blocked write is tried again.
+const RETRY: Duration = Duration::from_millis(1);
 const WRITE_LEN: usize = 64 << 10;
 
 pub(crate) struct Peer {
@@ -29,6 +31,8 @@ pub(crate) struct Peer {
     taken: usize,
     /// The latest frame that was skipped while reading to the end of the stream.
     last: Option<Vec<u8>>,
+    /// Whether a read has reached the orderly end of the stream. macOS would report a later reset.
+    has_ended: bool,
 }
 
 /// The result of writing a large amount of data.
@@ -48,7 +52,7 @@ impl Peer {
         stream.set_nodelay(true).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.set_write_timeout(Some(TIMEOUT)).unwrap();
-        Self { stream, inbox: Vec::new(), taken: 0, last: None }
+        Self { stream, inbox: Vec::new(), taken: 0, last: None, has_ended: false }
     }
 
     /// Logs in with STOMP 1.2, in a way that the broker's backend accepts.
@@ -85,44 +89,63 @@ impl Peer {
     }
 
     /// Writes as many of the bytes as the broker accepts.
+    ///
+    /// It buffers the replies meanwhile. A flood that outlasts the broker's close timeout ends in a
+    /// reset, at which Windows discards unread input.
     pub(crate) fn flood(&mut self, bytes: &[u8]) -> Flood {
-        self.stream.set_write_timeout(Some(STALL)).unwrap();
-        let flood = self.write_until(bytes, |_| true);
-        self.stream.set_write_timeout(Some(TIMEOUT)).unwrap();
-        flood
+        self.write_until(bytes, |peer, blocked_for| {
+            while matches!(peer.read(), Ok(1..)) {}
+            blocked_for >= STALL
+        })
     }
 
-    /// Like [`flood`](Self::flood), but detects a stall sooner. Between blocked writes the broker must
-    /// answer `other`, which shows that it has stopped reading and is not merely slow.
+    /// Like [`flood`](Self::flood), but reads nothing and detects a stall sooner. After each pause the
+    /// broker must answer `other`, which shows that it has stopped reading and is not merely slow.
     pub(crate) fn flood_until_stalled(&mut self, other: &mut Self, bytes: &[u8]) -> Flood {
-        self.stream.set_write_timeout(Some(PAUSE)).unwrap();
-        let mut rest = bytes.len();
+        let mut rest = bytes;
         let mut pauses = 0;
-        let flood = self.write_until(bytes, |left| {
-            pauses = if left < rest { 1 } else { pauses + 1 };
-            rest = left;
+        while pauses < PAUSES {
+            let flood = self.write_until(rest, |_, blocked_for| blocked_for >= PAUSE);
+            let Flood::Stalled(written) = flood else { return flood };
+            rest = &rest[written..];
+            pauses = if written > 0 { 1 } else { pauses + 1 };
             assert_eq!(other.sync(), [""; 0]);
-            pauses == PAUSES
-        });
-        self.stream.set_write_timeout(Some(TIMEOUT)).unwrap();
-        flood
+        }
+        Flood::Stalled(bytes.len() - rest.len())
     }
 
-    /// Writes the bytes. After each blocked write, it calls `gives_up` with the number of bytes left.
-    fn write_until(&mut self, bytes: &[u8], mut gives_up: impl FnMut(usize) -> bool) -> Flood {
+    /// Writes the bytes. After each attempt, it calls `gives_up` with the time for which writes have
+    /// been blocked.
+    ///
+    /// It polls, because a send timeout leaves a socket in an undefined state on Windows, and macOS
+    /// refuses to change that timeout after a reset.
+    fn write_until(
+        &mut self,
+        bytes: &[u8],
+        gives_up: impl Fn(&mut Self, Duration) -> bool,
+    ) -> Flood {
+        self.stream.set_nonblocking(true).unwrap();
         let mut rest = bytes;
-        while !rest.is_empty() {
-            match self.stream.write(&rest[..rest.len().min(WRITE_LEN)]) {
-                Ok(count) => rest = &rest[count..],
-                Err(error) if is_timeout(error.kind()) => {
-                    if gives_up(rest.len()) {
-                        return Flood::Stalled(bytes.len() - rest.len());
-                    }
-                }
-                Err(_) => return Flood::Closed,
+        let mut last_progress = Instant::now();
+        let flood = loop {
+            if rest.is_empty() {
+                break Flood::Accepted;
             }
-        }
-        Flood::Accepted
+            let attempt = Instant::now();
+            match self.stream.write(&rest[..rest.len().min(WRITE_LEN)]) {
+                Ok(count) => {
+                    rest = &rest[count..];
+                    last_progress = attempt;
+                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => thread::sleep(RETRY),
+                Err(_) => break Flood::Closed,
+            }
+            if gives_up(self, attempt - last_progress) {
+                break Flood::Stalled(bytes.len() - rest.len());
+            }
+        };
+        self.stream.set_nonblocking(false).unwrap();
+        flood
     }
 
     /// Writes the bytes on another thread while `read` runs.
@@ -278,11 +301,15 @@ impl Peer {
     }
 
     fn read(&mut self) -> Result<usize, ErrorKind> {
+        if self.has_ended {
+            return Ok(0);
+        }
         self.inbox.drain(..self.taken);
         self.taken = 0;
         let from = self.inbox.len();
         let mut piece = [0; 16 << 10];
         let count = self.stream.read(&mut piece).map_err(|error| error.kind())?;
+        self.has_ended = count == 0;
         self.inbox.extend_from_slice(&piece[..count]);
         assert_no_credentials(&self.inbox[from.saturating_sub(PASSCODE.len())..]);
         Ok(count)

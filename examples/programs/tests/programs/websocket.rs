@@ -140,8 +140,10 @@ fn run(stage: SessionStage, how: CloseKind) {
     } else {
         stage >= SessionStage::Connected
     };
+    let has_missed_upgrade =
+        stage == SessionStage::Upgraded && can_discard_input(how) && end.stdout.is_empty();
     match how {
-        _ if stage == SessionStage::Accepted => {
+        _ if stage == SessionStage::Accepted || has_missed_upgrade => {
             assert_eq!((end.status, end.stdout.len()), (Some(1), 0), "{case}: {end:?}");
             assert!(!end.stderr.is_empty(), "{case}");
         }
