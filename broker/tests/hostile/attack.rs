@@ -26,6 +26,7 @@ pub(crate) struct Attack {
     /// Roughly how long the case waits for a timeout. It is used only for scheduling.
     pub(crate) wait_secs: u32,
     /// The round trips that the [`Bystander`] must complete while the case keeps the broker busy.
+    /// Linux only.
     pub(crate) min_round_trips: usize,
     /// Acts as the peer, and describes the outcome.
     pub(crate) run: fn(&Target) -> String,
@@ -134,7 +135,8 @@ impl Attack {
         {
             return Err(format!("peak memory of {peak} MiB exceeds {} MiB", self.ceiling_mib));
         }
-        if report.round_trips < self.min_round_trips {
+        // The minimums are for Linux's socket buffers. With larger ones, a flood takes fewer turns.
+        if cfg!(target_os = "linux") && report.round_trips < self.min_round_trips {
             return Err(format!(
                 "the bystander completed {} round trips, fewer than {}",
                 report.round_trips, self.min_round_trips

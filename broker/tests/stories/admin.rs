@@ -257,9 +257,15 @@ async fn oversized_request_head_is_cut_off() {
     let mut stream = TcpStream::connect(broker.admin).await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\n").await.unwrap();
     let line = format!("x: {}\r\n", "x".repeat(1000));
-    // The broker closes the connection before it has read all of this.
-    let all = line.repeat(100_000);
-    assert!(within(stream.write_all(all.as_bytes())).await.is_err());
+    // The broker closes the connection before it has read all of this. Windows would accept it in
+    // a single write.
+    let flood = async {
+        for _ in 0..100_000 {
+            stream.write_all(line.as_bytes()).await?;
+        }
+        std::io::Result::Ok(())
+    };
+    assert!(within(flood).await.is_err());
 }
 
 #[tokio::test]

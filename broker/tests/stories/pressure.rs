@@ -277,6 +277,10 @@ async fn sender_that_fills_the_memory_does_not_block_others() {
 
 /// The broker has one thread, so the other client is served only if the flooded connection yields.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "with larger socket buffers, a flood takes fewer turns"
+)]
 async fn flooding_client_does_not_starve_others() {
     let broker = start_in_memory(Config::default(), limits()).await;
     let mut peer = broker.client().await;

@@ -315,7 +315,10 @@ pub(crate) fn frames_survive_a_heart_beat_timeout_with_a_full_outbox<K: Kind>() 
             events.push(driver.event().unwrap());
         }
         has_closed.wait();
-        assert!(driver.session().outbox().len() > 4 << 20);
+        // Windows accepts a write of any size, so there the socket can take both messages.
+        if !cfg!(windows) {
+            assert!(driver.session().outbox().len() > 4 << 20);
+        }
         events
     });
     let [sends @ .., server::Event::Closed { reason, .. }] = &events[..] else { panic!() };

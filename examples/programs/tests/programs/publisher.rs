@@ -138,13 +138,22 @@ fn publisher_recovers_when_a_broker_that_filled_its_outbox_reads_again() {
     let (mut publisher, mut broker) = connected(SHORT);
     let body = vec![b'x'; 2 * Limits::CLIENT.max_outbox_len];
     assert_times_out(publisher.publish("/q", &body));
+    let mut large_frames = 1;
+    // Windows accepts a write of any size while its buffer has space, which leaves the outbox empty.
+    while cfg!(windows) && publisher.publish("/q", &body).unwrap_err().kind() == ErrorKind::TimedOut
+    {
+        large_frames += 1;
+        assert!(large_frames < 10, "the outbox does not fill up");
+    }
     let error = publisher.publish("/q", b"refused").unwrap_err();
     assert!(error.to_string().contains("max_outbox_len"), "{error}");
 
     let script = thread::spawn(move || {
-        // The rest of the large frame is as long as its head.
-        io::copy(&mut (&broker).take(body.len() as u64), &mut io::sink()).unwrap();
-        read_frame(&mut broker).unwrap();
+        for _ in 0..large_frames {
+            // The rest of a large frame is as long as its head.
+            io::copy(&mut (&broker).take(body.len() as u64), &mut io::sink()).unwrap();
+            read_frame(&mut broker).unwrap();
+        }
         while let Ok(frame) = read_frame(&mut broker) {
             assert!(!frame.ends_with("refused"));
             confirm(&mut broker, &frame);

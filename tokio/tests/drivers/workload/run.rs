@@ -8,7 +8,7 @@ use bytes::Bytes;
 use stomp_proto::{Headers, Limits, Stats};
 use tokio::time::Instant;
 
-use super::plan::{End, Handler, MAX_BODY_LEN, Peer, Plan};
+use super::plan::{Carrier, End, Handler, MAX_BODY_LEN, Peer, Plan};
 
 pub(super) const NEVER: Duration = Duration::from_secs(30 * 24 * 3600);
 pub(super) const BACKOFF: Duration = Duration::from_millis(10);
@@ -170,8 +170,9 @@ impl Run {
         }
 
         // This check covers the buffers that a session's statistics omit. It needs a single
-        // connection whose capacity is known.
-        if plan.peer != Peer::Fast && plan.end == End::Disconnect {
+        // connection whose capacity is known, and other systems' sockets can hold more than was set.
+        let is_capacity_known = plan.carrier == Carrier::Pipe || cfg!(target_os = "linux");
+        if is_capacity_known && plan.peer != Peer::Fast && plan.end == End::Disconnect {
             let limits = self.limits();
             // Four socket buffers, which Linux doubles, and the TLS and WebSocket libraries.
             let network_capacity = 8 * SMALL_BUFFER_LEN + (512 << 10);
