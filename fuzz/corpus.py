@@ -5,6 +5,8 @@
     fuzz/corpus.py save TARGET FOLDER    replaces the target's file in fuzz/inputs with the inputs in FOLDER
 """
 
+from __future__ import annotations
+
 import hashlib
 import json
 import random
@@ -23,15 +25,16 @@ PLAIN = set(range(ord("!"), ord("~") + 1)) - {ord("\\")}
 
 
 def main() -> None:
-    match sys.argv[1:]:
-        case ["seed", *targets]:
-            for target in targets:
-                seed(target)
-        case ["save", target, folder]:
-            inputs = sorted(escaped(file.read_bytes()) for file in Path(folder).iterdir())
-            (ROOT / f"fuzz/inputs/{target}.txt").write_text("".join(f"{line}\n" for line in inputs), encoding="ascii")
-        case _:
-            sys.exit(__doc__)
+    arguments = sys.argv[1:]
+    if arguments[:1] == ["seed"]:
+        for target in arguments[1:]:
+            seed(target)
+    elif arguments[:1] == ["save"] and len(arguments) == 3:
+        _, target, folder = arguments
+        inputs = sorted(escaped(file.read_bytes()) for file in Path(folder).iterdir())
+        (ROOT / f"fuzz/inputs/{target}.txt").write_text("".join(f"{line}\n" for line in inputs), encoding="ascii")
+    else:
+        sys.exit(__doc__)
 
 
 def seed(target: str) -> None:
@@ -56,32 +59,30 @@ def generated(target: str) -> list[bytes]:
         for direction, data in captured_streams(capture.read_text(encoding="utf-8")):
             streams[direction].add(data)
     frames = sorted(streams["c2s"] | streams["s2c"])
-    match target:
-        case "pair" | "timeouts":
-            # Any bytes are a valid program.
-            return [noise(length) for length in range(20, 420, 2)]
-        case "decode" | "splits":
-            return [bytes([version]).ljust(SCRIPT_LEN, b"\0") + data for data in frames for version in range(4)]
-        case "round_trip":
-            return [bytes([version]) + data for data in frames for version in range(3)]
-        case "relay":
-            return [noise(SCRIPT_LEN) + data for data in frames]
-        case "server" | "client":
-            incoming = sorted(streams["c2s" if target == "server" else "s2c"])
-            scenes = scenarios.CLIENTS if target == "server" else scenarios.brokers()
-            # One more byte comes first, whose bits switch rare settings on.
-            plain = [bytes(1 + SCRIPT_LEN) + data for data in incoming]
-            # A scenario needs the right calls at the right time, so it gets many scripts.
-            return plain + [noise(1 + SCRIPT_LEN) + data for data in incoming + scenes * 50]
-        case "destination":
-            texts = [*destination_vectors(), *scenarios.PLANNER_SESSIONS]
-            return [bytes([scheme]).ljust(SCRIPT_LEN, b"\0") + text for text in texts for scheme in range(2)]
-        case "builder":
-            return scenarios.BUILDER_EDITS
-        case "websocket":
-            return [bytes([versions]) + text for text in scenarios.SUBPROTOCOLS for versions in range(64)]
-        case _:
-            return []
+    if target in ("pair", "timeouts"):
+        # Any bytes are a valid program.
+        return [noise(length) for length in range(20, 420, 2)]
+    if target in ("decode", "splits"):
+        return [bytes([version]).ljust(SCRIPT_LEN, b"\0") + data for data in frames for version in range(4)]
+    if target == "round_trip":
+        return [bytes([version]) + data for data in frames for version in range(3)]
+    if target == "relay":
+        return [noise(SCRIPT_LEN) + data for data in frames]
+    if target in ("server", "client"):
+        incoming = sorted(streams["c2s" if target == "server" else "s2c"])
+        scenes = scenarios.CLIENTS if target == "server" else scenarios.brokers()
+        # One more byte comes first, whose bits switch rare settings on.
+        plain = [bytes(1 + SCRIPT_LEN) + data for data in incoming]
+        # A scenario needs the right calls at the right time, so it gets many scripts.
+        return plain + [noise(1 + SCRIPT_LEN) + data for data in incoming + scenes * 50]
+    if target == "destination":
+        texts = [*destination_vectors(), *scenarios.PLANNER_SESSIONS]
+        return [bytes([scheme]).ljust(SCRIPT_LEN, b"\0") + text for text in texts for scheme in range(2)]
+    if target == "builder":
+        return scenarios.BUILDER_EDITS
+    if target == "websocket":
+        return [bytes([versions]) + text for text in scenarios.SUBPROTOCOLS for versions in range(64)]
+    return []
 
 
 def captured_streams(transcript: str) -> list[tuple[str, bytes]]:
