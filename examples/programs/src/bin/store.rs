@@ -1,14 +1,16 @@
 //! A server on tokio whose queues are in a store that answers after a delay.
 
 use std::collections::{HashMap, VecDeque};
+use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use stomp_programs::store::{Key, Store};
 use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event, Responder};
 use stomp_proto::server::{SendFrame, SubscriptionId, TransactionOperation, UnackedDelivery};
-use stomp_proto::{HeartBeat, RequestError, ServerConfig, UsageError};
+use stomp_proto::{CloseReason, HeartBeat, RequestError, ServerConfig, UsageError};
 use stomp_tokio::transport::{ByteStream, Transport, configure_tcp};
 use stomp_tokio::{Activity, Driver};
 use tokio::net::TcpListener;
@@ -23,6 +25,11 @@ type Server = stomp_proto::Server<Instant, Lease>;
 const PREFETCH: usize = 10;
 /// Events are paused while this many requests wait for the store. Nothing else bounds them.
 const MAX_PENDING: usize = 100;
+/// No lease is delivered while more bytes than this wait in the outbox. A lower `max_outbox_len` is no
+/// substitute, because a sender's unread receipts need that space.
+const MAX_UNWRITTEN_LEN: usize = 64 << 10;
+/// Long enough for a slow consumer to empty its receive buffer. A stuck one holds its leases meanwhile.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 #[tokio::main]
 async fn main() -> std::io::Result<()> {
@@ -45,7 +52,7 @@ async fn main() -> std::io::Result<()> {
 }
 
 pub(crate) async fn serve(transport: impl Transport, store: Store) {
-    let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
+    let config = ServerConfig::new().strict_write_timeout(WRITE_TIMEOUT);
     // With a random prefix, an ACK from an earlier session cannot settle a message of this one.
     let config = config.message_id_prefix(format!("{:016x}-", RandomState::new().hash_one(())));
     let mut driver = Driver::with_transport(Server::new(config, Instant::now()), transport);
@@ -66,19 +73,48 @@ pub(crate) async fn serve(transport: impl Transport, store: Store) {
         tokio::select! {
             // The driver polls work only while the session is connected, so results need a branch.
             Some(result) = results.recv() => session.answer(driver.session(), result),
-            // Work must be cancel safe. `recv` is, and `Store::take` is not.
-            activity = driver.next_activity(is_paused, taken.recv()) => match activity {
-                Some(Activity::Event(Event::Closed { .. })) | None => break,
+            activity = next_activity(&mut driver, is_paused, &mut taken) => match activity {
+                Some(Activity::Event(Event::Closed { reason, .. })) => {
+                    if reason != CloseReason::Disconnected {
+                        eprintln!("a session ended: {reason}");
+                    }
+                    break;
+                }
                 Some(Activity::Event(event)) => session.handle(driver.session(), event),
                 Some(Activity::Work(Some(lease))) => session.deliver(driver.session(), lease),
                 // After `Ending`, the client's last requests and `Closed` are still to come.
                 Some(Activity::Ending(_) | Activity::Work(None)) => {}
+                None => break,
             },
         }
     }
     // Dropping `Closed` requeued the unacknowledged messages. This requeues the undelivered ones.
     drop((session, taken));
     while driver.next_event().await.is_some() {}
+}
+
+/// Like `Driver::next_activity` with the leases as work, but takes none while the client is behind.
+/// The driver alone would fill the outbox after 5 s without a write, and `auto` mode removes those
+/// messages from the store.
+async fn next_activity(
+    driver: &mut Driver<Server, impl Transport>,
+    is_paused: bool,
+    taken: &mut UnboundedReceiver<Lease>,
+) -> Option<Activity<Event<Lease>, Option<Lease>>> {
+    let has_capacity = |server: &mut Server| server.outbox().len() <= MAX_UNWRITTEN_LEN;
+    poll_fn(|cx| {
+        if has_capacity(driver.session()) {
+            // Work must be cancel safe. Receiving is, and `Store::take` is not.
+            return driver.poll_activity(cx, is_paused, |cx| taken.poll_recv(cx));
+        }
+        let activity = driver.poll_activity(cx, is_paused, |_| Poll::Pending);
+        // That poll may have written the outbox, and then nothing else would wake this task.
+        if has_capacity(driver.session()) {
+            cx.waker().wake_by_ref();
+        }
+        activity
+    })
+    .await
 }
 
 struct Session {
@@ -276,7 +312,8 @@ impl Taker {
 }
 
 /// A message that was taken from the store. **Dropping it requeues the message**, unless the store
-/// has removed it. So no ending can lose one, not even cancelling the session's task.
+/// has removed it. So no ending can lose an unacknowledged one, not even cancelling the session's task.
+/// In `auto` mode a message is removed once it is in the outbox, and is lost if the client never reads it.
 struct Lease {
     store: Store,
     key: Key,

@@ -125,8 +125,6 @@ impl Row {
     /// The number of SENDs, each with a body of 1 kB and a receipt.
     fn count(self) -> usize {
         match self.sender {
-            // The store needs a minute for the full batch, and closes a client that reads nothing for 30 s.
-            ReadsAfterBatch if self.program == Store => 4000,
             ReadsAfterBatch | FarBehind => quick_or_full(4000, 30_000),
             // The unread SENDs fit into the pipe, so that no blocked write reveals the silence.
             _ if self.broker == GoesSilent => 25,

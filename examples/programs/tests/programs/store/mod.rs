@@ -2,6 +2,7 @@
 
 mod late_ack;
 mod leaving;
+mod slow;
 
 use std::time::Duration;
 
@@ -42,6 +43,22 @@ async fn program_delivers_a_message_over_tcp() {
         assert_eq!(client.frames.next().await, None);
     };
     timeout(LIMIT, session).await.unwrap();
+}
+
+#[tokio::test]
+async fn program_prints_why_a_session_ended_unless_it_was_disconnect() {
+    let mut program = Program::start(env!("CARGO_BIN_EXE_store"), "127.0.0.1:0");
+    let address = program.line().replace("listening on ", "");
+    for last in [DISCONNECT, ""] {
+        let mut client = Connection::bytes(TcpStream::connect(&address).await.unwrap());
+        client.log_in(0).await;
+        client.output.write_frame(last).await;
+        client.output.half_close().await;
+        timeout(LIMIT, client.frames.count()).await.unwrap();
+    }
+    assert!(program.wait_for_stderr("peer closed"));
+    program.kill();
+    assert_eq!(program.end().stderr, "a session ended: peer closed the connection\n");
 }
 
 /// Each ACK is an event that arrives during a take.
