@@ -3,12 +3,14 @@
 //! That page addresses the users of any client. stomp-tokio would hide these cases, because it
 //! chooses which frames ask for a receipt, and does not send an ACK that cannot take effect.
 
+use core::ops::Range;
+
 use stomp_proto::Version;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
 
 use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message, fill, number};
 use crate::runner::run_over_tcp;
-use crate::server::Server::{ActiveMq, RabbitMq};
+use crate::server::Server::{ActiveMq, RabbitMq, StompBroker};
 
 const CLIENT: &str = "client";
 const INDIVIDUAL: &str = "client-individual";
@@ -134,11 +136,11 @@ fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
 async fn ensure_dead_letters(f: &Fixture, origin: &str, count: usize) -> Verdict {
     let client = f.direct_client().await;
     // The marker shows where the queue ends. Other tests share the queue, hence the selector.
-    client.send(DEAD_LETTERS).header("origin", origin).body("1").await.unwrap();
+    client.send(DEAD_LETTERS).header("origin", origin).body("100").await.unwrap();
     let selector = format!("origin = '{origin}'");
     let mut letters = client.subscribe(DEAD_LETTERS).header("selector", selector).await.unwrap();
     let found: Vec<_> = f.take(&mut letters, count + 1).await?.iter().map(number).collect();
-    ensure(found.contains(&1), "too many dead letters", found)?;
+    ensure(found.contains(&100), "too many dead letters", found)?;
     ensure_no_message(&mut letters).await?;
     client.disconnect().await;
     Ok(())
@@ -231,6 +233,47 @@ fn topic_drops_the_oldest_message_once_more_than_1000_wait_beyond_the_prefetch()
             }
             sender.disconnect().await?;
             reader.disconnect().await
+        });
+    }
+}
+
+/// Receives the jobs `0..20` in `client` mode, sends these NACKs, and acknowledges the last job.
+async fn reject_and_acknowledge(f: &Fixture, version: Version, nacks: Range<usize>) {
+    let mut session = RawSession::connect(f, version).await;
+    let headers = format!("ack:{CLIENT}\nprefetch-count:20");
+    let mut jobs = vec![session.receive_job(&f.queue, &headers, true).await];
+    let send = format!("SEND\ndestination:{0}\norigin:{0}\npersistent:true", f.queue);
+    for number in 1..20 {
+        session.write(&send, &number.to_string()).await;
+        jobs.push(session.next_job().await);
+    }
+    for job in &jobs[nacks] {
+        session.confirm(&format!("NACK\n{job}")).await;
+    }
+    session.confirm(&format!("ACK\n{}", jobs[19])).await;
+    session.confirm("DISCONNECT").await;
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn only_jobs_with_their_own_nack_become_dead_letters_in_client_mode() {
+    for version in [Version::V1_1, Version::V1_2] {
+        for nacks in [9..10, 0..10] {
+            run_over_tcp(&[ActiveMq], async |f| {
+                reject_and_acknowledge(f, version, nacks.clone()).await;
+                f.audit(&f.queue).await.holds([]).await?;
+                ensure_dead_letters(f, &f.queue, nacks.len()).await
+            });
+        }
+    }
+}
+
+#[test]
+fn nack_for_each_job_requeues_a_batch_in_client_mode() {
+    for version in [Version::V1_1, Version::V1_2] {
+        run_over_tcp(&[RabbitMq, StompBroker], async |f| {
+            reject_and_acknowledge(f, version, 0..10).await;
+            f.audit(&f.queue).await.holds(0..10).await
         });
     }
 }
