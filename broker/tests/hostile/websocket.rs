@@ -288,7 +288,8 @@ fn send_invalid_frames(target: &Target, inputs: &[&[u8]]) -> String {
 }
 
 fn pings_unread(target: &Target) -> String {
-    let sent = repetitions(400_000);
+    // The socket buffers of other systems can hold all 10 MB of pongs of a quick run.
+    let sent = if cfg!(target_os = "linux") { repetitions(400_000) } else { 400_000 };
     let mut peer = login(target);
     peer.send(message(PING, &[b'x'; 125]).repeat(sent));
     peer.send(message(CLOSE, b""));
