@@ -25,9 +25,9 @@ type Server = stomp_proto::Server<Instant, Lease>;
 const PREFETCH: usize = 10;
 /// Events are paused while this many requests wait for the store. Nothing else bounds them.
 const MAX_PENDING: usize = 100;
-/// No lease is delivered while more bytes than this wait in the outbox. A lower `max_outbox_len` is no
-/// substitute, because a sender's unread receipts need that space.
-const MAX_UNWRITTEN_LEN: usize = 64 << 10;
+/// No lease is delivered while more bytes than this wait in the outbox, up to the end of the last
+/// message. A lower `max_outbox_len` is no substitute, because a sender's unread receipts need that space.
+const MAX_UNWRITTEN_LEN: u64 = 64 << 10;
 /// Long enough for a slow consumer to empty its receive buffer. A stuck one holds its leases meanwhile.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
@@ -67,13 +67,14 @@ pub(crate) async fn serve(transport: impl Transport, store: Store) {
         pending: VecDeque::new(),
         pending_requests: 0,
         subscriptions: HashMap::new(),
+        resume_at: 0,
     };
     loop {
         let is_paused = session.pending_requests >= MAX_PENDING;
         tokio::select! {
             // The driver polls work only while the session is connected, so results need a branch.
             Some(result) = results.recv() => session.answer(driver.session(), result),
-            activity = next_activity(&mut driver, is_paused, &mut taken) => match activity {
+            activity = next_activity(&mut driver, is_paused, &mut taken, session.resume_at) => match activity {
                 Some(Activity::Event(Event::Closed { reason, .. })) => {
                     if reason != CloseReason::Disconnected {
                         eprintln!("a session ended: {reason}");
@@ -100,8 +101,9 @@ async fn next_activity(
     driver: &mut Driver<Server, impl Transport>,
     is_paused: bool,
     taken: &mut UnboundedReceiver<Lease>,
+    resume_at: u64,
 ) -> Option<Activity<Event<Lease>, Option<Lease>>> {
-    let has_capacity = |server: &mut Server| server.outbox().len() <= MAX_UNWRITTEN_LEN;
+    let has_capacity = |server: &Server| server.stats().bytes_written >= resume_at;
     poll_fn(|cx| {
         if has_capacity(driver.session()) {
             // Work must be cancel safe. Receiving is, and `Store::take` is not.
@@ -128,6 +130,9 @@ struct Session {
     pending_requests: usize,
     /// Dropping a sender stops the subscription's taker.
     subscriptions: HashMap<SubscriptionId, oneshot::Sender<()>>,
+    /// The count of written bytes at which the next lease can be delivered. It is fixed at each
+    /// delivery, so that later receipts cannot starve a client that also sends.
+    resume_at: u64,
 }
 
 /// What to do once the store has made a change.
@@ -229,6 +234,8 @@ impl Session {
         let result = server.deliver(subscription, &delivery, lease);
         match result.map_err(|refused| refused.error) {
             Ok(delivered) => {
+                let end = server.stats().bytes_written + server.outbox().len() as u64;
+                self.resume_at = end.saturating_sub(MAX_UNWRITTEN_LEN);
                 // In `auto` mode the lease comes back at once.
                 if let Some(lease) = delivered.settled {
                     self.submit(Change { insert: vec![], remove: vec![lease] }, Answer::Nothing);

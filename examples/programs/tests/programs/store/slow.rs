@@ -95,6 +95,24 @@ async fn deliveries_resume_for_a_client_that_sends_with_receipts_during_a_stall(
     assert_eq!(count(&store), (0, 0));
 }
 
+#[tokio::test(start_paused = true)]
+async fn steady_stream_of_receipts_does_not_starve_deliveries() {
+    const WINDOW: usize = 100;
+    let store = Store::new(10 * WINDOW, DELAY);
+    let (mut client, _) = connect(&store, 0).await;
+    client.output.write_frame(&subscribe("auto")).await;
+    // Each receipt that is read makes way for another, so about 200 kB of them always wait.
+    let request = format!("SEND\ndestination:/other\nreceipt:{}\n\n\0", "r".repeat(2000));
+    client.output.write_frame(&[request.repeat(WINDOW), send(0, ""), send(1, "")].concat()).await;
+    sleep(Duration::from_secs(1)).await;
+    let mut frames = Vec::new();
+    for _ in 0..4 * WINDOW {
+        frames.push(client.exchange(&request).await);
+        sleep(10 * DELAY).await;
+    }
+    assert_eq!(numbers(&frames), [0, 1]);
+}
+
 /// Subscribes in `auto` mode, and stalls. The pipe is large enough to take the whole outbox in one write.
 async fn stalled_consumer(store: &Store) -> Client {
     let (near, far) = duplex(128 << 10);
