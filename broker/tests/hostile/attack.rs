@@ -135,7 +135,8 @@ impl Attack {
         {
             return Err(format!("peak memory of {peak} MiB exceeds {} MiB", self.ceiling_mib));
         }
-        // The minimums are for Linux's socket buffers. With larger ones, a flood takes fewer turns.
+        // The minimums are for Linux's socket buffers. With larger ones, the broker can read a whole
+        // flood without waiting for its socket.
         if cfg!(target_os = "linux") && report.round_trips < self.min_round_trips {
             return Err(format!(
                 "the bystander completed {} round trips, fewer than {}",

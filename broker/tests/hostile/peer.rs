@@ -85,7 +85,10 @@ impl Peer {
 
     /// Writes bytes, all of which the broker must accept.
     pub(crate) fn send(&mut self, bytes: impl AsRef<[u8]>) {
-        self.stream.write_all(bytes.as_ref()).expect("the write failed");
+        // Windows would accept a single write whole, long before the broker has read it.
+        for piece in bytes.as_ref().chunks(WRITE_LEN) {
+            self.stream.write_all(piece).expect("the write failed");
+        }
     }
 
     /// Writes as many of the bytes as the broker accepts.

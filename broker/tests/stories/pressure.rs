@@ -279,7 +279,7 @@ async fn sender_that_fills_the_memory_does_not_block_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg_attr(
     not(target_os = "linux"),
-    ignore = "with larger socket buffers, a flood takes fewer turns"
+    ignore = "with larger socket buffers, the broker can read the whole flood without waiting"
 )]
 async fn flooding_client_does_not_starve_others() {
     let broker = start_in_memory(Config::default(), limits()).await;
