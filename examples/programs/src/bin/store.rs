@@ -131,7 +131,7 @@ struct Session {
     /// Dropping a sender stops the subscription's taker.
     subscriptions: HashMap<SubscriptionId, oneshot::Sender<()>>,
     /// The count of written bytes at which the next lease can be delivered. It is fixed at each
-    /// delivery, so that later receipts cannot starve a client that also sends.
+    /// delivery, so that a stream of receipts only delays the next one.
     resume_at: u64,
 }
 
