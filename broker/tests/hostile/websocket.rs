@@ -291,7 +291,10 @@ fn pings_unread(target: &Target) -> String {
     // The socket buffers of other systems can hold all 10 MB of pongs of a quick run.
     let sent = if cfg!(target_os = "linux") { repetitions(400_000) } else { 400_000 };
     let mut peer = login(target);
-    peer.send(message(PING, &[b'x'; 125]).repeat(sent));
+    // Pongs of 125 bytes leave no space for the Close reply in tungstenite's buffer of 2 MiB. It can
+    // then drop that reply if the socket takes the whole buffer at once, as on Windows.
+    let len = if cfg!(windows) { 124 } else { 125 };
+    peer.send(message(PING, &vec![b'x'; len]).repeat(sent));
     peer.send(message(CLOSE, b""));
     // RFC 6455, 5.5.3: only the last of them has to be answered.
     let mut pongs = 0;
