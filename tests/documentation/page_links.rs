@@ -3,7 +3,7 @@
 //! A link between them has two definitions: a relative path in the page, and a path for rustdoc in the
 //! doc comment before its `include_str!`. So has a link to a section of a doc comment, whose relative path
 //! is that of the source file, and a link to a file that rustdoc does not show, which there leads to a
-//! heading of its own page.
+//! heading of its own page, or to the file's address in the manifest's `repository`.
 
 use std::path::{Path, PathBuf};
 
@@ -13,6 +13,9 @@ use crate::{files, has_anchor, link_targets, links, prose, read, root};
 /// The source files that include pages, each after its package.
 const SOURCES: [(&str, &str); 3] =
     [("", "src/guide/mod.rs"), ("tokio", "src/lib.rs"), ("tokio", "src/testing.rs")];
+/// What GitHub, GitLab, Bitbucket and Forgejo put between a repository and a branch or tag, in the
+/// address of a file.
+const FILE_VIEWS: [&str; 5] = ["/blob", "/-/blob", "/src", "/src/branch", "/src/tag"];
 
 #[test]
 fn links_between_pages_lead_to_the_same_heading_in_files_and_in_rustdoc() {
@@ -53,9 +56,37 @@ fn a_link_that_differs_or_works_in_only_one_place_is_reported() {
         ("[text](crate::guide::client)", "", Some("crate::guide::client")),
         ("[text](crate::client#states)", "", Some("crate::client#states")),
     ] {
-        let path = root().join("src/guide/loops.md");
-        let page = Page { package: root(), path, text: text.into(), comment: comment.into() };
+        let page = Page::example(text, comment, None);
         assert_eq!(page.faulty_links(), expected.as_slice(), "{text:?} with {comment:?}");
+    }
+}
+
+#[test]
+fn an_address_must_lead_to_the_same_file_and_anchor_in_the_repository() {
+    let (section, source) = ("../../docs/broker.md#tls", "../driver/mod.rs");
+    for (in_file, address, is_same) in [
+        (section, "ours/blob/main/docs/broker.md#tls", true),
+        (section, "ours/-/blob/v1.0/docs/broker.md#tls", true),
+        (section, "ours/src/main/docs/broker.md#tls", true),
+        (section, "ours/src/branch/main/docs/broker.md#tls", true),
+        (source, "ours/blob/main/src/driver/mod.rs", true),
+        (section, "ours/blob/main/docs/broker.md#logins", false),
+        (section, "ours/blob/main/docs/broker.md", false),
+        (section, "ours/blob/main/docs/limits.md#tls", false),
+        (section, "ours/docs/broker.md#tls", false),
+        (section, "ours-fork/blob/main/docs/broker.md#tls", false),
+        (source, "ours/blob/main/tokio/src/driver/mod.rs", false),
+        (source, "other/blob/main/src/driver/mod.rs", false),
+        (source, "other#back-pressure", false),
+    ] {
+        let text = format!("[text][a]\n\n[a]: {in_file}");
+        let comment = format!("[a]: https://example.org/{address}");
+        for repository in ["ours", "ours/", "ours.git"] {
+            let line = format!("repository = \"https://example.org/{repository}\"");
+            let page = Page::example(&text, &comment, repository_of(&line));
+            assert_eq!(page.faulty_links().is_empty(), is_same, "{address} with {line}");
+        }
+        assert_eq!(Page::example(&text, &comment, None).faulty_links(), ["a"], "{address}");
     }
 }
 
@@ -94,9 +125,16 @@ struct Page {
     text: String,
     /// The doc comment that rustdoc reads before the text.
     comment: String,
+    /// The address of the repository, if the manifest has one.
+    repository: Option<String>,
 }
 
 impl Page {
+    fn example(text: &str, comment: &str, repository: Option<String>) -> Self {
+        let path = root().join("src/guide/loops.md");
+        Self { package: root(), path, text: text.into(), comment: comment.into(), repository }
+    }
+
     /// Returns the label or the target of each link that is dead in one place, or differs between them.
     fn faulty_links(&self) -> Vec<&str> {
         // Rustdoc cannot follow a link to a file.
@@ -139,12 +177,25 @@ impl Page {
         if let Some(page) = page_of(&self.package, module) {
             return page == file && file_anchor == module_anchor;
         }
+        if module.contains("://") {
+            return self.is_address_of(&file, module) && file_anchor == module_anchor;
+        }
         if module.is_empty() {
             let is_in_rustdoc = pages().iter().any(|page| page.path == file);
             return !is_in_rustdoc && has_anchor(&self.text, module_anchor);
         }
         let is_source = file.extension().is_some_and(|extension| extension == "rs");
         is_source && has_anchor(&documentation(&file, &read(&file)), module_anchor)
+    }
+
+    fn is_address_of(&self, file: &Path, address: &str) -> bool {
+        let Some(repository) = &self.repository else { return false };
+        let Some(rest) = address.strip_prefix(repository) else { return false };
+        FILE_VIEWS.iter().any(|view| {
+            let Some(rest) = rest.strip_prefix(&format!("{view}/")) else { return false };
+            let Some((_revision, path)) = rest.split_once('/') else { return false };
+            file.strip_prefix(root()) == Ok(Path::new(path))
+        })
     }
 
     fn replaced(&self) -> impl Iterator<Item = &str> {
@@ -157,6 +208,7 @@ impl Page {
 }
 
 fn pages() -> Vec<Page> {
+    let repository = repository_of(&read("Cargo.toml"));
     let mut pages = Vec::new();
     for (package, source) in SOURCES {
         let package = root().join(package);
@@ -167,11 +219,23 @@ fn pages() -> Vec<Page> {
             let name = after.split('"').next().unwrap();
             let path = source.with_file_name(name).canonicalize().unwrap();
             let comment = documentation(&source, before.rsplit("\n\n").next().unwrap());
-            pages.push(Page { package: package.clone(), text: read(&path), path, comment });
+            pages.push(Page {
+                package: package.clone(),
+                text: read(&path),
+                path,
+                comment,
+                repository: repository.clone(),
+            });
             rest = after;
         }
     }
     pages
+}
+
+fn repository_of(manifest: &str) -> Option<String> {
+    let rest = manifest.lines().find_map(|line| line.strip_prefix("repository = \""))?;
+    let address = rest.split('"').next().unwrap();
+    Some(address.trim_end_matches('/').trim_end_matches(".git").to_owned())
 }
 
 /// Returns the label and the target of each link definition.
