@@ -14,8 +14,12 @@ use crate::session::Outbox;
 /// driver retries after [`Interrupted`](io::ErrorKind::Interrupted). Any other write error stops
 /// only writing, and any other read error stops both directions.
 ///
-/// `stomp-tokio` has implementations for tokio. The [guide](crate::guide::loops#other-runtimes)
-/// shows one for smol.
+/// `stomp-tokio` has implementations for tokio. The [guide] shows one for smol.
+///
+// stomp-tokio shows these docs too, and that page does not exist when this crate is a dependency.
+// The first definition of a link counts.
+#[cfg_attr(doc, doc = "[guide]: crate::guide::loops#other-runtimes")]
+/// [guide]: https://docs.rs/stomp-proto/latest/stomp_proto/guide/loops/#other-runtimes
 pub trait Transport {
     /// Appends received bytes to `inbox`. The bytes that are already there must not be changed.
     ///
