@@ -143,20 +143,62 @@ const NO_ROOTS: &str = "the system has no root certificates";
 /// A process keeps the certificates once it has found some, and only `unsafe` code can change its
 /// own environment.
 async fn without_platform_roots(name: &str, test: impl AsyncFnOnce(&Path)) {
-    const IS_CHILD: &str = "STOMP_TEST_WITHOUT_ROOTS";
-    if env::var_os(IS_CHILD).is_some() {
+    with_empty_roots_in("SSL_CERT_FILE", name, test).await;
+}
+
+/// Like [`without_platform_roots`], with `variable` naming either the file or its folder.
+async fn with_empty_roots_in(variable: &str, name: &str, test: impl AsyncFnOnce(&Path)) {
+    const CHILD_FILE: &str = "STOMP_TEST_ROOTS";
+    if let Some(file) = env::var_os(CHILD_FILE) {
         ring::default_provider().install_default().unwrap();
-        let file = env::var_os("SSL_CERT_FILE").unwrap();
         return with_timeout(test(Path::new(&file))).await;
     }
-    let file = env::temp_dir().join(format!("stomp-roots-{}.pem", fastrand::u64(..)));
+    let folder = env::temp_dir().join(format!("stomp-roots-{}", fastrand::u64(..)));
+    let file = folder.join("roots.pem");
+    fs::create_dir(&folder).unwrap();
     fs::write(&file, "").unwrap();
     let mut command = Command::new(env::current_exe().unwrap());
-    command.args([name, "--exact"]).env(IS_CHILD, "1");
-    let output = command.env("SSL_CERT_FILE", &file).env_remove("SSL_CERT_DIR").output().unwrap();
-    fs::remove_file(file).unwrap();
+    command.args([name, "--exact"]).env(CHILD_FILE, &file);
+    command.env_remove("SSL_CERT_FILE").env_remove("SSL_CERT_DIR");
+    command.env(variable, if variable == "SSL_CERT_DIR" { &folder } else { &file });
+    let output = command.output().unwrap();
+    fs::remove_dir_all(folder).unwrap();
     let log = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && log.contains("1 passed"), "{log}");
+}
+
+#[tokio::test]
+async fn error_names_ssl_cert_file_and_its_format() {
+    without_platform_roots("error_names_ssl_cert_file_and_its_format", async |roots| {
+        let broker = Broker::start().await;
+        let url = format!("stomps://localhost:{}", broker.stomps_port);
+        let config = Config::new(url.parse().unwrap());
+        let marked = format!("\u{feff}{}", broker.certificate_pem);
+        let utf_16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for contents in [broker.certificate.to_vec(), marked.into_bytes(), utf_16] {
+            fs::write(roots, contents).unwrap();
+            let error = config.clone().connect().await.unwrap_err();
+            let ConnectError::Io(error) = error else { panic!("{error}") };
+            assert_eq!(error.kind(), io::ErrorKind::InvalidData, "{error}");
+            for words in [NO_ROOTS, "`SSL_CERT_FILE`", "PEM without a byte order mark"] {
+                assert!(error.to_string().contains(words), "{error}");
+            }
+        }
+        fs::write(roots, &broker.certificate_pem).unwrap();
+        config.connect().await.unwrap();
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn error_omits_ssl_cert_file_if_it_is_not_set() {
+    with_empty_roots_in("SSL_CERT_DIR", "error_omits_ssl_cert_file_if_it_is_not_set", async |_| {
+        let url = format!("stomps://localhost:{}", Broker::start().await.stomps_port);
+        let error = Config::new(url.parse().unwrap()).connect().await.unwrap_err().to_string();
+        assert!(error.contains(NO_ROOTS) && error.contains("install them"), "{error}");
+        assert!(!error.contains("SSL_CERT_FILE"), "{error}");
+    })
+    .await;
 }
 
 #[tokio::test]

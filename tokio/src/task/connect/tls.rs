@@ -1,5 +1,6 @@
 //! The TLS handshake, using rustls.
 
+use std::env;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
@@ -14,6 +15,10 @@ use crate::error::explain;
 
 const NO_ROOTS: &str = "TLS handshake failed, because the system has no root certificates \
                         (install them, or call `Config::tls`)";
+/// rustls finds no certificate in DER or after a byte order mark, and reports no error for either.
+const NO_ROOTS_IN_FILE: &str = "TLS handshake failed, because the system has no root certificates \
+                                (`SSL_CERT_FILE` is set, and its file must be PEM without a byte \
+                                order mark; correct it, or call `Config::tls`)";
 
 /// A result of reading the platform's root certificates that is not cached, so that the next
 /// attempt reads them again.
@@ -47,7 +52,11 @@ pub(super) async fn encrypt(
     let context = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(_)) => "no TLS at this port",
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) if lacks_roots => {
-            NO_ROOTS
+            if env::var_os("SSL_CERT_FILE").is_some() {
+                NO_ROOTS_IN_FILE
+            } else {
+                NO_ROOTS
+            }
         }
         Some(_) => "TLS handshake failed",
         None => "connection closed during the TLS handshake; perhaps there is no TLS at this port",
