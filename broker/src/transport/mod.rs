@@ -2,6 +2,8 @@
 
 mod client;
 mod closing;
+#[cfg(test)]
+mod fragment_tests;
 mod handshake;
 mod keepalive;
 mod stream;
@@ -36,13 +38,13 @@ mod tests {
     use crate::config::Protocol;
     use crate::records::{Record, Records};
 
-    fn record() -> Arc<Record> {
+    pub(super) fn record() -> Arc<Record> {
         let peer = ([127, 0, 0, 1], 1).into();
         Records::default().register(peer, Protocol::Tcp).record().clone()
     }
 
     /// Returns both ends of a new connection.
-    async fn sockets() -> (TcpStream, TcpStream) {
+    pub(super) async fn sockets() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (near, far) = join!(TcpStream::connect(address), listener.accept());

@@ -1,17 +1,19 @@
 //! A socket that tracks WebSocket message boundaries in the bytes that tungstenite reads.
 //!
 //! tokio-tungstenite can neither change its size limit nor shrink its buffers. Knowing the boundaries
-//! lets the broker apply a lower limit before login, replace an instance that holds no input, and
-//! notice that a message is arriving slowly. The socket also keeps a failed pong from ending the
-//! input.
+//! lets the broker apply a lower limit before login, replace an instance that holds no input, notice
+//! that a message is arriving slowly, and yield inside one with many fragments. The socket also keeps
+//! a failed pong from ending the input.
 
+use core::future::poll_fn;
 use core::mem;
-use core::pin::Pin;
+use core::pin::{Pin, pin};
 use core::task::{Context, Poll, ready};
 use std::io::{self, Cursor, ErrorKind};
 
 use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop;
 use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::OpCode;
 
@@ -21,6 +23,10 @@ use super::stream::Stream;
 pub(super) const LARGE_LEN: usize = 64 << 10;
 /// The longest frame header (RFC 6455, 5.2).
 const MAX_HEADER_LEN: usize = 14;
+/// The number of fragments that cost one unit of tokio's cooperative budget.
+const FRAGMENTS_PER_UNIT: usize = 32;
+/// The number of fragments that cost a task's whole budget.
+const FRAGMENTS_PER_YIELD: usize = 128 * FRAGMENTS_PER_UNIT;
 
 #[derive(Default)]
 pub(super) struct Tracked {
@@ -33,6 +39,8 @@ pub(super) struct Tracked {
     pub(super) limit: Option<usize>,
     /// Whether tungstenite is reading a message. Any write is then caused by a pong.
     pub(super) is_reading: bool,
+    /// Whether the last read has spent the task's budget on fragments.
+    has_spent_budget: bool,
 }
 
 #[derive(Default)]
@@ -48,6 +56,8 @@ struct ReadPosition {
     /// Whether the current frame is a data frame rather than a control frame.
     is_data: bool,
     has_new_data: bool,
+    /// The number of data frames without FIN that have not been charged to the task's budget.
+    uncharged_fragments: usize,
 }
 
 impl ReadPosition {
@@ -71,6 +81,7 @@ impl ReadPosition {
             self.is_data = matches!(header.opcode, OpCode::Data(_));
             if self.is_data {
                 self.fragments_len = (!header.is_final).then_some(self.declared_len);
+                self.uncharged_fragments += usize::from(!header.is_final);
             }
         }
     }
@@ -113,6 +124,40 @@ impl Tracked {
         self.stream.as_mut().map(Pin::new).ok_or_else(|| ErrorKind::NotConnected.into())
     }
 
+    /// Charges fragments to the task's cooperative budget, so that the socket's next read yields.
+    /// tungstenite does not return between fragments, and tokio counts only reads, each of which can
+    /// contain thousands.
+    ///
+    /// This follows a read, and takes the whole budget or nothing. Otherwise the next step could lack
+    /// the budget to read before it checks the heart-beat deadline.
+    fn charge_fragments(&mut self, context: &mut Context<'_>) {
+        self.has_spent_budget = self.position.uncharged_fragments >= FRAGMENTS_PER_YIELD;
+        if !self.has_spent_budget {
+            return;
+        }
+        let fragments = mem::take(&mut self.position.uncharged_fragments);
+        for _ in 0..fragments / FRAGMENTS_PER_UNIT {
+            let Poll::Ready(unit) = coop::poll_proceed(context) else { break };
+            unit.made_progress();
+        }
+    }
+
+    /// Writes or flushes. A step reads first, so fragments that spend the budget in every step would
+    /// starve the output if this needed any.
+    fn poll_output<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        mut poll: impl FnMut(Pin<&mut Stream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        let result = if self.has_spent_budget {
+            let output = poll_fn(|context| poll(self.stream()?, context));
+            pin!(coop::unconstrained(output)).poll(context)
+        } else {
+            poll(self.stream()?, context)
+        };
+        self.defer_write_error(result)
+    }
+
     /// Reports a failed write as blocked while tungstenite reads. After an error it would end the
     /// stream, and discard the messages that have arrived.
     ///
@@ -147,6 +192,7 @@ impl AsyncRead for Tracked {
             ready!(self.stream()?.poll_read(context, buffer))?;
         }
         self.position.advance(buffer.filled().split_at(start).1);
+        self.charge_fragments(context);
         Poll::Ready(Ok(()))
     }
 }
@@ -157,13 +203,11 @@ impl AsyncWrite for Tracked {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let result = self.stream()?.poll_write(context, bytes);
-        self.defer_write_error(result)
+        self.poll_output(context, |stream, context| stream.poll_write(context, bytes))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let result = self.stream()?.poll_flush(context);
-        self.defer_write_error(result)
+        self.poll_output(context, AsyncWrite::poll_flush)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
