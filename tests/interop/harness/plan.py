@@ -19,6 +19,7 @@ from harness.relay import check_relay
 from harness.stories import attack, tell_stories
 from harness.table import table
 from harness.tls import check_tls
+from harness.topic_exchange import check_topic_exchange
 from harness.worker import check_worker
 from peers import install
 from peers.activemq import activemq
@@ -35,7 +36,7 @@ PLAYERS = 3
 
 # What a run checks in addition to the clients.
 QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes")
-PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "crashes", "cluster")
+PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
 
@@ -127,6 +128,8 @@ class Run:
                 self._check_chat()
             if self._includes("quiet"):
                 check_quiet(folder, ports, rabbit, classic, ours[0])
+            if self._includes("topic-exchange"):
+                check_topic_exchange(folder, ports)
             if self._includes("crashes"):
                 contract.check_crashes(folder, ports)
             if any(result.failed for result in self.results + self.own_results):

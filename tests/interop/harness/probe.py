@@ -16,7 +16,7 @@ def leftovers(port, queue, host):
             % (host, queue, LAST, queue)
         )
         found = []
-        for command, headers, body in _frames(wire.makefile("rb")):
+        for command, headers, body in frames(wire.makefile("rb")):
             if command == b"ERROR":
                 raise OSError(f"the broker says {headers}")
             if command != b"MESSAGE":
@@ -29,7 +29,7 @@ def leftovers(port, queue, host):
         return found
 
 
-def _frames(stream):
+def frames(stream):
     """The frames up to the end of the stream, unescaped as little as this needs."""
     while line := stream.readline():
         command = line.strip()

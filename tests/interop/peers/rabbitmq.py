@@ -31,6 +31,8 @@ DELIVERY_LIMITS = (1, 2, 5, 20)
 FULL_HOST = "full-queues"
 # For the recipes: in this virtual host, a queue is a quorum queue by default.
 QUORUM_HOST = "quorum-queues"
+# An exchange that can replace `amq.topic` as the plugin's default.
+TOPIC_EXCHANGE = "plugin-topics"
 
 # On a busy machine, schedulers that spin make every start many times slower.
 NO_SPINNING = "+sbwt none +sbwtdcpu none +sbwtdio none"
@@ -107,8 +109,8 @@ def version_config() -> str:
 
 
 @contextmanager
-def rabbitmq(folder, ports):
-    """Starts a node with its data in `folder`, and its port mapper."""
+def rabbitmq(folder, ports, extra_config=""):
+    """Starts a node with its data in `folder`, and its port mapper. `extra_config` is added to `rabbitmq.conf`."""
     programs = install_rabbitmq() / "bin"
     base = folder / "rabbitmq"
     for name in ("home", "mnesia", "log"):
@@ -122,7 +124,7 @@ def rabbitmq(folder, ports):
     config = CONFIG.format(
         amqp=amqp, amqps=amqps, stomp=stomp, stomps=stomps, ws=ws, definitions=definitions, files=files
     )
-    (base / "rabbitmq.conf").write_text(config + version_config())
+    (base / "rabbitmq.conf").write_text(config + version_config() + extra_config)
     env = node_env(base, amqp, mapper, distribution)
     env["PATH"] = f"{programs}{os.pathsep}{os.environ['PATH']}"
     # A node starts a port mapper of its own if it finds none, and leaves it behind when it ends.
@@ -207,6 +209,9 @@ def _definitions():
             }
             for limit in DELIVERY_LIMITS
         ] + [one_message, always_full, contract_one_message, *dead_letter_policies],
+        "exchanges": [
+            {"vhost": "/", "name": TOPIC_EXCHANGE, "type": "topic", "durable": True, "auto_delete": False},
+        ],
         # Neither STOMP nor a policy can give a queue a single active consumer.
         "queues": [
             {
