@@ -1,6 +1,6 @@
 //! How the client identifies a server and adapts to it.
 
-use stomp_tokio::proto::HeartBeatTiming;
+use stomp_tokio::proto::{HeartBeatPolicy, HeartBeatTiming};
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Config, HeartBeat, Profile};
 use tokio::time::sleep;
@@ -94,6 +94,26 @@ async fn a_busy_client_still_sends_heart_beats_to_spring() {
             sleep(secs(1)).await;
         }
         assert_eq!(connection.read_available().await.matches("\0\n").count(), beats);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_client_needs_the_policy_always_if_the_broker_only_answers_heart_beats() {
+    for policy in [HeartBeatPolicy::WhenIdle, HeartBeatPolicy::Always] {
+        let timing = HeartBeatTiming { policy, ..HeartBeatTiming::default() };
+        let config = config().heart_beat(HeartBeat::every(secs(10))).heart_beat_timing(timing);
+        let (client, _peer, mut connection) = start_as(config, "heart-beat:10000,10000\n").await;
+        let mut seconds = 0;
+        while seconds < 100 && client.state().last_error.is_none() {
+            client.send("/queue/a").no_receipt().await.unwrap();
+            let input = connection.read_available().await;
+            if input.starts_with('\n') || input.contains("\0\n") {
+                connection.write("\n").await;
+            }
+            seconds += 1;
+        }
+        let expected = if policy == HeartBeatPolicy::Always { 100 } else { 21 };
+        assert_eq!(seconds, expected, "{policy:?}");
     }
 }
 
