@@ -76,6 +76,12 @@ async fn exchange_subscription_without_a_pattern_gets_nothing() {
     sender.send("/exchange/amq.fanout/any", "hi").await;
     assert_eq!(with.bodies(1).await, ["hi"]);
     without.expect_silence().await;
+
+    with.subscribe(SubscribeRequest::new("/exchange/amq.headers/pattern")).await;
+    without.subscribe(SubscribeRequest::new("/exchange/amq.headers")).await;
+    sender.send("/exchange/amq.headers/any", "hi").await;
+    assert_eq!(with.bodies(1).await, ["hi"]);
+    without.expect_silence().await;
 }
 
 /// The broker names the queue, so no two subscriptions share one.

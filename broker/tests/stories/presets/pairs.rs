@@ -37,6 +37,7 @@ async fn manual_table_matches_each_dialect_and_scheme() {
             let scheme_cells = [
                 destination_without_prefix(&broker).await,
                 queue_is_bound_to_direct_exchange(&broker).await,
+                exchange_without_pattern(&broker).await,
                 durable_header(&broker).await,
             ];
             assert_eq!(column("--dialect", dialect_name), dialect_cells, "{scheme_name}");
@@ -180,6 +181,22 @@ async fn queue_is_bound_to_direct_exchange(broker: &TestBroker) -> String {
     } else {
         assert!(wire.receive().await.ends_with("last"));
         "yes".into()
+    }
+}
+
+async fn exchange_without_pattern(broker: &TestBroker) -> String {
+    let mut wire = connected(broker, Version::V1_2).await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/exchange/amq.direct\nreceipt:r\n\n\0").await;
+    wire.request("SUBSCRIBE\nid:1\ndestination:/queue/c\nreceipt:r\n\n\0").await;
+    let mut sender = connected(broker, Version::V1_2).await;
+    sender.request("SEND\ndestination:/exchange/amq.direct\nreceipt:r\n\nx\0").await;
+    sender.request("SEND\ndestination:/queue/c\nreceipt:r\n\nlast\0").await;
+    if wire.receive().await.ends_with("last") {
+        // The tests of the original scheme try those two exchanges.
+        "confirmed but not bound: receives nothing, even from `amq.fanout` or `amq.headers`".into()
+    } else {
+        assert!(wire.receive().await.ends_with("last"));
+        "bound with an empty key".into()
     }
 }
 
