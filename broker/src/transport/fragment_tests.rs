@@ -13,7 +13,7 @@ use stomp_proto::codec::Limits;
 use stomp_proto::driver::Link;
 use stomp_proto::server::{ConnectResponse, Event};
 use stomp_proto::{HeartBeat, Server, ServerConfig};
-use tokio::io::{AsyncRead, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::{coop, yield_now};
 use tokio::time::timeout;
@@ -27,6 +27,8 @@ const TEXT: u8 = 0x01;
 const FIN: u8 = 0x80;
 /// Ends a test that makes no progress.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The session's heart-beat timeout. A later step would get a grace period.
+const SILENCE: Duration = Duration::from_millis(2500);
 
 /// Returns a short frame whose mask is zero.
 fn frame(first: u8, payload: &[u8]) -> Vec<u8> {
@@ -80,12 +82,16 @@ impl Session {
         Self { link: Link::new(socket), server, _sender: sender }
     }
 
-    /// Takes a step once the task has any budget, as the connection loop does. Returns whether the
-    /// session has ended.
+    /// Takes a step once the task has any budget, as the connection loop does.
     async fn step(&mut self, now: Duration) -> bool {
         if !coop::has_budget_remaining() {
             yield_now().await;
         }
+        self.step_now(now).await
+    }
+
+    /// Takes a step, and returns whether the session has ended.
+    async fn step_now(&mut self, now: Duration) -> bool {
         let step = poll_fn(|context| Poll::Ready(self.link.step(context, &mut self.server, now)));
         let _ = step.await;
         matches!(self.server.poll_event(now), Some(Event::Closed { .. }))
@@ -122,14 +128,43 @@ async fn task_yields_after_a_few_thousand_fragments_and_is_woken_again() {
 
 #[tokio::test]
 async fn yielding_does_not_cause_a_heart_beat_timeout() {
-    // The heart-beat timeout. A later step would get a grace period.
-    const SILENCE: Duration = Duration::from_millis(2500);
     // The first message ends a step, and the second is still in the socket.
     let first = [fragments(b"\n", 4500), frame(FIN | CONTINUATION, b"\n")].concat();
     let mut session = Session::with_input([first, fragments(b"\n", 2000)].concat()).await;
     session.step(Duration::ZERO).await;
     assert!(!session.step(SILENCE).await, "the client has sent more");
     assert!(session.step(2 * SILENCE).await, "the client is silent");
+}
+
+#[tokio::test]
+async fn yielding_among_empty_fragments_does_not_cause_a_heart_beat_timeout() {
+    let input = [fragments(b"", 7000), frame(FIN | CONTINUATION, b"\n")].concat();
+    let mut session = Session::with_input(input).await;
+    // A step without budget starts the timeout, as if the input had not arrived yet.
+    while coop::has_budget_remaining() {
+        coop::consume_budget().await;
+    }
+    session.step_now(Duration::ZERO).await;
+    assert!(!session.step(SILENCE).await, "a heart-beat is still in the socket");
+    assert!(!session.step(2 * SILENCE).await);
+    assert!(session.step(3 * SILENCE).await, "the client is silent");
+}
+
+#[tokio::test]
+async fn empty_fragments_do_not_keep_a_message_alive_for_ever() {
+    const COUNT: usize = 1_200_000;
+    let frame_len = frame(CONTINUATION, b"").len();
+    let (socket, _sender) = socket_with(fragments(b"", COUNT)).await;
+    let mut socket = Tracked::new(Stream::Plain(socket), usize::MAX);
+    let mut bytes = vec![0; 16 << 10];
+    let (mut total, mut last_activity) = (0, 0);
+    while total < COUNT * frame_len {
+        total += timeout(TIMEOUT, socket.read(&mut bytes)).await.unwrap().unwrap();
+        if socket.take_new_data() {
+            last_activity = total / frame_len;
+        }
+    }
+    assert!((1_000_000..1_100_000).contains(&last_activity), "{last_activity}");
 }
 
 #[tokio::test]

@@ -27,6 +27,9 @@ const MAX_HEADER_LEN: usize = 14;
 const FRAGMENTS_PER_UNIT: usize = 32;
 /// The number of fragments that cost a task's whole budget.
 const FRAGMENTS_PER_YIELD: usize = 128 * FRAGMENTS_PER_UNIT;
+/// The number of consecutive empty fragments after which a yield no longer counts as new data, so
+/// that they cannot keep a session alive for ever. They fill a receive buffer of 6 MiB.
+const MAX_EMPTY_FRAGMENTS: usize = 1 << 20;
 
 #[derive(Default)]
 pub(super) struct Tracked {
@@ -58,6 +61,8 @@ struct ReadPosition {
     has_new_data: bool,
     /// The number of data frames without FIN that have not been charged to the task's budget.
     uncharged_fragments: usize,
+    /// The number of consecutive data frames with neither payload nor FIN.
+    empty_fragments: usize,
 }
 
 impl ReadPosition {
@@ -82,6 +87,9 @@ impl ReadPosition {
             if self.is_data {
                 self.fragments_len = (!header.is_final).then_some(self.declared_len);
                 self.uncharged_fragments += usize::from(!header.is_final);
+                let is_empty = len == 0 && !header.is_final;
+                self.empty_fragments =
+                    if is_empty { self.empty_fragments.saturating_add(1) } else { 0 };
             }
         }
     }
@@ -106,7 +114,8 @@ impl Tracked {
         len >= LARGE_LEN && self.is_between_messages() && self.position.declared_len == len as u64
     }
 
-    /// Returns whether payload of a text or binary message was read since the last call.
+    /// Returns whether payload of a text or binary message was read since the last call, or may be
+    /// waiting because fragments have made the task yield.
     pub(super) fn take_new_data(&mut self) -> bool {
         mem::take(&mut self.position.has_new_data)
     }
@@ -135,6 +144,7 @@ impl Tracked {
         if !self.has_spent_budget {
             return;
         }
+        self.position.has_new_data |= self.position.empty_fragments <= MAX_EMPTY_FRAGMENTS;
         let fragments = mem::take(&mut self.position.uncharged_fragments);
         for _ in 0..fragments / FRAGMENTS_PER_UNIT {
             let Poll::Ready(unit) = coop::poll_proceed(context) else { break };
