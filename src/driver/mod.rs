@@ -51,7 +51,8 @@
 //! Once that exceeds [`max_inbox_len`](crate::Limits::max_inbox_len), the driver stops reading, so the
 //! peer has to wait. It then cannot see the peer's heart-beats, and stops checking them. If the
 //! connection ends during a pause, you get [`Activity::Ending`] as an early warning. The remaining
-//! events and `Closed` follow when you resume.
+//! events and `Closed` follow when you resume. Do not pause a client before `Connected`, because its
+//! heart-beats start only with that event.
 //!
 //! **RabbitMQ closes a connection that you stop reading**, and the queues redeliver its unacknowledged messages.
 //! Before you pause a consumer, subscribe with

@@ -34,9 +34,8 @@ pub(crate) use utf8::is_utf8;
 
 /// The interface between a driver and a [`Client`](crate::Client) or a [`Server`](crate::Server).
 ///
-/// A driver repeatedly polls for an event, calls [`poll_io`](Self::poll_io), and performs the I/O
-/// that it returns. Most programs use a [ready-made driver](crate::guide::loops). Any method can be
-/// called at any time, and none panics.
+/// Most programs use a [ready-made driver](crate::guide::loops). To write your own, follow the
+/// [rules for drivers](Io#rules-for-drivers). Any method can be called at any time, and none panics.
 ///
 /// Both types also have these methods as inherent ones, so you only need the trait for code that is
 /// generic over the two. The trait is sealed.
@@ -221,35 +220,56 @@ pub(crate) mod sealed {
 ///
 /// # Rules for drivers
 ///
-/// A [hand-written driver](crate::guide::loops#writing-a-driver-by-hand) must follow these rules.
+/// A [hand-written driver](crate::guide::loops#writing-a-driver-by-hand) runs this loop:
 ///
-/// * **Flush after writing.** TLS streams and WebSocket sinks buffer their output. The session regards
-///   bytes as sent when they leave the [`Outbox`], and never asks for a flush.
-/// * **Set `TCP_NODELAY` or use vectored writes**, preferably both. See [`Outbox`].
-/// * **Keep reading while a write is blocked**, or two busy peers deadlock.
-/// * **Perform I/O between slow events**, and write until the transport blocks. Otherwise a backlog
-///   of events delays ACKs and heart-beats, or fills the outbox.
-/// * **Read first.** If the timer and the socket are both ready, the input may prevent a timeout.
-///   An EOF that is found only after DISCONNECT was written looks like the broker's answer.
+/// 1. **Handle one event** from [`Session::poll_event`], unless you have paused events. Without I/O
+///    between slow events, a backlog delays ACKs and heart-beats, or fills the outbox. Then retry the
+///    requests or [deliveries](crate::Server::deliver) that need [capacity](crate::Client::has_room).
+/// 2. **Call [`Session::poll_io`].** On [`Io::CloseWrite`], flush and close the sending direction
+///    within a timeout of your own, and only then go to step 1. Stop on [`Io::Finished`], and not at
+///    the `Closed` event, so that the last frame reaches the peer.
+/// 3. **Read, write and flush, without waiting.** If `read` is set, read once and
+///    [pass on the bytes](Session::receive), [EOF](Session::handle_eof) or
+///    [error](Session::handle_lost). Read first, because an EOF that is found after DISCONNECT was
+///    written looks like the broker's answer. Then write the [`Outbox`] and flush, until you are done
+///    or the transport blocks. TLS streams and WebSocket sinks buffer their output, but the session
+///    regards it as sent, and never asks for a flush.
+/// 4. **Go to step 1 if you got an event, or a read or write completed.** One read can hold several
+///    events. A write can unblock a server's next event, change the deadline or let the session close.
+/// 5. **Wait** for the first of the following. Then repeat step 3, because input may prevent a
+///    timeout, and go to step 1.
+///    * The transport is readable, if `read` is set. Wait for this even while a write is blocked, or
+///      two busy peers deadlock.
+///    * The transport is writable, if a write or a flush is blocked. `write` does not cover the flush.
+///    * The `deadline` has passed.
+///    * Code outside the loop makes a request, responds to an event or resumes events.
+///
+/// It must also follow these rules:
+///
+/// * **While [events are paused](crate::driver#slowing-the-peer-down), still wait** in step 5, or the
+///   loop spins. Do not pause a client before `Connected`, or it sends no heart-beats.
+/// * **With an edge-triggered poller such as mio, remember readiness** until a read blocks, even if it
+///   was reported while `read` was `false`. It is not reported again.
+/// * **Keep reading after a failed write** or flush, but attempt neither again. Call
+///   [`Session::handle_write_failed`], and keep the I/O error, because the session only reports
+///   [`CloseReason::Lost`].
 /// * **Return from a read by the deadline**, even in the middle of a message, or heart-beats stop.
 ///   A WebSocket library keeps reading while bytes trickle in, so give it a non-blocking socket.
 /// * **Report partial messages** with [`Session::handle_partial_input`] if the transport delivers
 ///   only whole ones. Otherwise each must arrive within the heart-beat timeout.
-/// * **Keep reading after a failed write.** Call [`Session::handle_write_failed`], and keep the
-///   I/O error, because the session only reports [`CloseReason::Lost`].
-/// * **Continue after `Closed`** until [`Io::Finished`], so that the last frame reaches the peer.
-/// * **In an async driver or a mio loop on Linux, set `TCP_NOTSENT_LOWAT`**, for example to 16 KiB.
-///   Otherwise the kernel hides the progress of a slow but steady reader. A server's
+/// * **Set `TCP_NODELAY` or use vectored writes**, preferably both. See [`Outbox`].
+/// * **In an async driver or a mio loop on Linux, set `TCP_NOTSENT_LOWAT`** with the socket2 crate, for
+///   example to 16 KiB. Otherwise the kernel hides the progress of a slow but steady reader. A server's
 ///   [`write_timeout`](crate::ServerConfig::write_timeout) can then expire, and a client's
 ///   `disconnect` can lose unconfirmed messages. A client that has stopped reading can also stay
 ///   connected far longer than [`strict_write_timeout`](crate::ServerConfig::strict_write_timeout).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "the driver must perform this I/O"]
 pub enum Io<I> {
-    /// Read and write as requested, or wait until `deadline`. Then poll the session again.
+    /// Read, write and possibly wait, as in steps 3 to 5 of [the loop](Io#rules-for-drivers).
     ///
-    /// A deadline that has already passed means that an event is ready. If there is nothing to wait
-    /// for, the application has yet to poll an event or to respond to one.
+    /// A deadline that has already passed means "do not wait", and does not promise an event. If there
+    /// is nothing to wait for, the application has yet to poll an event or to respond to one.
     Wait {
         /// Whether the driver should read from the transport. It is `false` while the inbox is
         /// full, while a server's application has not answered CONNECT, and after EOF.
@@ -260,6 +280,10 @@ pub enum Io<I> {
         deadline: Option<I>,
     },
     /// Flush and close the sending direction, then poll again. This is returned at most once.
+    ///
+    /// The flush blocks if the peer does not read, so give it a timeout, and treat that as a
+    /// [failed write](Session::handle_write_failed). Do not poll the session meanwhile: if a client has
+    /// half-closed the connection, you would get [`Io::Finished`] and lose the last frames.
     ///
     /// Reading continues until EOF or [`close_timeout`](crate::Limits::close_timeout), because
     /// closing a socket with unread input can discard the ERROR that was just written (STOMP 1.2,
