@@ -17,7 +17,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let queue = SubscribeRequest::new("/queue/a")
         .ack_mode(AckMode::Client)
         .header("prefetch-count", "10")
-        .header("activemq.prefetchSize", "10");
+        .header("activemq.prefetchSize", "10")
+        // Artemis counts bytes. This is enough for ten small messages.
+        .header("consumer-window-size", "10240");
     let mut batch = Vec::new();
     loop {
         let mut result = Ok(());
