@@ -4,7 +4,6 @@ use alloc::collections::VecDeque;
 use core::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use stomp_proto::Outbox;
 
 use crate::heart_beat_check::HeartBeatCheck;
 use crate::rng::Rng;
@@ -140,7 +139,7 @@ impl Pipe {
     // ---- the writer
 
     /// Writes as much as fits, and returns the number of bytes. Returns `None` if the socket is broken.
-    pub fn write(&mut self, outbox: &mut Outbox, now: Duration) -> Option<usize> {
+    pub fn write(&mut self, outbox: &mut impl Buf, now: Duration) -> Option<usize> {
         let len = outbox.remaining();
         if self.write_outcome == WriteOutcome::Refused && len > 0 {
             return None;
