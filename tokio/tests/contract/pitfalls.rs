@@ -438,3 +438,32 @@ fn ack_before_unsubscribe_takes_effect() {
         });
     }
 }
+
+#[test]
+fn send_to_a_deleted_queue_is_lost_until_a_new_connection_declares_it() {
+    run_over_tcp(&[RabbitMq, StompBroker], async |f| {
+        let send = format!("SEND\ndestination:{}", f.queue);
+        let mut sender = RawSession::connect(f, Version::V1_2).await;
+        assert_eq!(sender.request(&send, "0").await, Answer::Receipt);
+
+        // STOMP can delete a queue only as the queue of a durable subscription.
+        let name = f.queue.strip_prefix("/queue/").unwrap();
+        let durable = format!("durable:true\nauto-delete:false\nx-queue-name:{name}");
+        let mut other = RawSession::connect(f, Version::V1_2).await;
+        other.confirm(&format!("SUBSCRIBE\nid:s\ndestination:/topic/{name}\n{durable}")).await;
+        other.wait_for(|frame| frame.starts_with("MESSAGE")).await.unwrap();
+        other.confirm(&format!("{UNSUBSCRIBE}\n{durable}")).await;
+        other.disconnect().await?;
+
+        assert_eq!(sender.request(&send, "1").await, Answer::Receipt);
+        let client = f.direct_client().await;
+        fill(&client, &f.queue, 2..3).await;
+        assert_eq!(sender.request(&send, "3").await, Answer::Receipt);
+        sender.disconnect().await?;
+
+        let mut jobs = client.subscribe(&f.queue).await.unwrap();
+        let found: Vec<_> = f.take(&mut jobs, 2).await?.iter().map(number).collect();
+        client.disconnect().await;
+        ensure(found == [2, 3], "wrong jobs", found)
+    });
+}
