@@ -85,6 +85,8 @@ pub struct Limits {
     pub max_disconnect_timeout: Duration,
     /// How long to wait for the peer to close the connection after the last frame. Default: 5 s.
     ///
+    /// A closing session also discards its unwritten frames if nothing leaves the outbox for this long.
+    ///
     /// A WebSocket hides the progress of a large frame. If a server's last write had more than
     /// 64 KiB, it therefore waits this long for each 64 KiB, counted from that write and up to
     /// [`max_disconnect_timeout`](Self::max_disconnect_timeout). Everything that was written between

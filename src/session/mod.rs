@@ -85,7 +85,7 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     fn outbox(&mut self) -> &mut Outbox;
 
     /// Reports that bytes have arrived which the transport still holds, such as the start of a
-    /// WebSocket message.
+    /// WebSocket message or of a TLS record.
     ///
     /// The next [`poll_io`](Self::poll_io) restarts the heart-beat timeout, so that a large message
     /// on a slow link does not end the session. Bytes that reach the inbox need no such call.
@@ -102,6 +102,9 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     fn handle_partial_input(&mut self);
 
     /// Reports that the peer closed its sending direction. Earlier input is still delivered.
+    ///
+    /// Also call it for the error `UnexpectedEof`, which rustls returns if the peer omits
+    /// `close_notify`. That peer may still be reading.
     fn handle_eof(&mut self);
 
     /// Reports that a write failed.
@@ -224,8 +227,9 @@ pub(crate) mod sealed {
 /// A [hand-written driver](crate::guide::loops#writing-a-driver-by-hand) runs this loop:
 ///
 /// 1. **Handle one event** from [`Session::poll_event`], unless you have paused events. Without I/O
-///    between slow events, a backlog delays ACKs and heart-beats, or fills the outbox. Then retry the
-///    requests or [deliveries](crate::Server::deliver) that need [capacity](crate::Client::has_room).
+///    between slow events, a backlog delays ACKs and heart-beats, or fills the outbox. If you got no
+///    event, or the outbox is empty, retry the requests or [deliveries](crate::Server::deliver) that
+///    need [capacity](crate::Client::has_room).
 /// 2. **Call [`Session::poll_io`].** On [`Io::CloseWrite`], flush and close the sending direction
 ///    within a timeout of your own, and only then go to step 1. Stop on [`Io::Finished`], and not at
 ///    the `Closed` event, so that the last frame reaches the peer.
@@ -239,8 +243,8 @@ pub(crate) mod sealed {
 ///    events. A write can unblock a server's next event, change the deadline or let the session close.
 /// 5. **Wait** for the first of the following. Then repeat step 3, because input may prevent a
 ///    timeout, and go to step 1.
-///    * The transport is readable, if `read` is set. Wait for this even while a write is blocked, or
-///      two busy peers deadlock.
+///    * `read` is set, and the socket or your TLS library has input. Wait for this even while a write
+///      is blocked, or two busy peers deadlock.
 ///    * The transport is writable, if a write or a flush is blocked. `write` does not cover the flush.
 ///    * The `deadline` has passed.
 ///    * Code outside the loop makes a request, responds to an event or resumes events.
@@ -249,8 +253,8 @@ pub(crate) mod sealed {
 ///
 /// * **While [events are paused](crate::driver#slowing-the-peer-down), still wait** in step 5, or the
 ///   loop spins. Do not pause a client before `Connected`, or it sends no heart-beats.
-/// * **With an edge-triggered poller such as mio, remember readiness** until a read blocks, even if it
-///   was reported while `read` was `false`. It is not reported again.
+/// * **With an edge-triggered poller such as mio, read in step 3 even without a notification.**
+///   Readiness that was reported while `read` was `false` is not reported again.
 /// * **Keep reading after a failed write** or flush, but attempt neither again. Call
 ///   [`Session::handle_write_failed`], and keep the I/O error, because the session only reports
 ///   [`CloseReason::Lost`].
@@ -282,9 +286,10 @@ pub enum Io<I> {
     },
     /// Flush and close the sending direction, then poll again. This is returned at most once.
     ///
-    /// The flush blocks if the peer does not read, so give it a timeout, and treat that as a
-    /// [failed write](Session::handle_write_failed). Do not poll the session meanwhile: if a client has
-    /// half-closed the connection, you would get [`Io::Finished`] and lose the last frames.
+    /// The flush blocks if the peer does not read, so give it a timeout of at least `close_timeout`,
+    /// and report a [failed write](Session::handle_write_failed) if that expires. Do not poll the session
+    /// during the flush: if a client has half-closed the connection, you would get [`Io::Finished`] and
+    /// lose the last frames.
     ///
     /// Reading continues until EOF or [`close_timeout`](crate::Limits::close_timeout), because
     /// closing a socket with unread input can discard the ERROR that was just written (STOMP 1.2,

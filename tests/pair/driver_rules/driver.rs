@@ -5,7 +5,7 @@ use stomp_test::driver::Application;
 
 use crate::prelude::*;
 
-pub(super) const FLUSH_TIMEOUT: Duration = ms(3000);
+pub(super) const FLUSH_TIMEOUT: Duration = Limits::SERVER.close_timeout;
 const BUFFER_LEN: usize = 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -114,7 +114,9 @@ impl<S: Session<Instant = Duration>, A: Application<S>> Driver<S, A> {
             self.app.handle(&mut self.session, event, now);
             at += self.time_per_event;
         }
-        self.app.resume(&mut self.session);
+        if !had_event || self.session.outbox().is_empty() {
+            self.app.resume(&mut self.session);
+        }
         Step::PollIo { at, had_event }
     }
 

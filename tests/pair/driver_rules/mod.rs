@@ -49,6 +49,25 @@ fn bursts_in_both_directions_need_no_timer() {
 }
 
 #[test]
+fn backlog_of_deliveries_does_not_starve_requests() {
+    on_each_network(HeartBeat::NONE, |net| {
+        let limits = Limits { max_outbox_len: 3000, ..Limits::SERVER };
+        net.server.session = Server::new(ServerConfig::new().limits(limits), net.now);
+        net.subscribe(AckMode::Auto);
+        net.server.app.is_paused = true;
+        net.send(&burst()[1..=10]);
+        net.client.is_frozen = true;
+        net.server.outside(|_, broker| broker.publish_all(QUEUE, ["x".repeat(500).as_str(); 20]));
+        net.settle();
+        net.server.outside(|_, broker| broker.is_paused = false);
+        // This frees enough of the full outbox for all receipts.
+        net.server.output.capacity += 1000;
+        net.settle();
+        assert_eq!(net.server.app.log.sent.len(), 10);
+    });
+}
+
+#[test]
 fn slow_handler_causes_no_timeout() {
     on_each_network(EVERY_SECOND, |net| {
         net.subscribe(AckMode::ClientIndividual);
