@@ -230,8 +230,8 @@ pub(crate) mod sealed {
 ///    between slow events, a backlog delays ACKs and heart-beats, or fills the outbox. If you got no
 ///    event, or the outbox is empty, retry the requests or [deliveries](crate::Server::deliver) that
 ///    need [capacity](crate::Client::has_room).
-/// 2. **Call [`Session::poll_io`].** On [`Io::Wait`], continue. On [`Io::CloseWrite`], flush and close
-///    the sending direction within a timeout of your own, and only then go to step 1. Stop on
+/// 2. **Call [`Session::poll_io`].** On [`Io::Wait`], go to step 3. On [`Io::CloseWrite`], flush and
+///    close the sending direction within a timeout of your own, and only then go to step 1. Stop on
 ///    [`Io::Finished`], and not at the `Closed` event, so that the last frame reaches the peer.
 /// 3. **Read, write and flush, without waiting.** If `read` is set, read once and
 ///    [pass on the bytes](Session::receive), [EOF](Session::handle_eof) or
