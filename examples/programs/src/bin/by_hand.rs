@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
-async fn drive<S: Session<Instant = Instant>>(
+pub async fn drive<S: Session<Instant = Instant>>(
     session: &mut S,
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     mut handle: impl FnMut(&mut S, S::Event) -> Result<(), RequestError>,
@@ -46,6 +46,10 @@ async fn drive<S: Session<Instant = Instant>>(
             progress |= input.is_ready();
             match input {
                 Poll::Ready(Ok(0)) => session.handle_eof(),
+                // rustls reports this if the peer omits `close_notify`. It may still be reading.
+                Poll::Ready(Err(error)) if error.kind() == ErrorKind::UnexpectedEof => {
+                    session.handle_eof();
+                }
                 Poll::Ready(Err(error)) => {
                     eprintln!("I/O error: {error}");
                     session.handle_lost();

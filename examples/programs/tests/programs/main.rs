@@ -4,6 +4,7 @@ mod broker;
 mod limits;
 
 mod batches;
+mod by_hand;
 mod chat;
 mod client;
 mod codec;
