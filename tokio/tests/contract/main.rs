@@ -28,6 +28,7 @@ mod transactions;
 
 // Tests for particular servers.
 mod blocking;
+mod bursts;
 mod cluster;
 mod crashes;
 mod delivery_limits;

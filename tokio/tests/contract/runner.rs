@@ -70,6 +70,15 @@ pub(crate) fn run_over_tcp(servers: &[Server], check: impl AsyncFn(&Fixture) -> 
     run_on_endpoints(&support, &check);
 }
 
+/// Like [`run_only`], for a check of one server's WebSocket.
+pub(crate) fn run_over_websocket(only: Server, check: impl AsyncFn(&Fixture) -> Verdict + Sync) {
+    let support = |server, transport| match transport {
+        Transport::WebSocket if server == only => Support::Yes,
+        _ => Support::Skip(""),
+    };
+    run_on_endpoints(&support, &check);
+}
+
 fn run_on_endpoints(support: &dyn Fn(Server, Transport) -> Support, check: &dyn Check) {
     stomp_test::open_files::raise_limit();
     let mut failures = Vec::new();
