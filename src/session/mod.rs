@@ -260,13 +260,15 @@ pub(crate) mod sealed {
 ///   [`CloseReason::Lost`].
 /// * **Return from a read by the deadline**, even in the middle of a message, or heart-beats stop.
 ///   A WebSocket library keeps reading while bytes trickle in, so give it a non-blocking socket.
+///   If it keeps a message even when it reports `WouldBlock`, as tungstenite does, give it no further
+///   frame until its flush completes, or its buffer grows without limit and no write timeout fires.
 /// * **Report partial messages** with [`Session::handle_partial_input`] if the transport delivers
 ///   only whole ones. Otherwise each must arrive within the heart-beat timeout.
 /// * **Set `TCP_NODELAY` or use vectored writes**, preferably both. See [`Outbox`].
-/// * **In an async driver or a mio loop on Linux, set `TCP_NOTSENT_LOWAT`** with the socket2 crate, for
-///   example to 16 KiB. Otherwise the kernel hides the progress of a slow but steady reader. A server's
-///   [`write_timeout`](crate::ServerConfig::write_timeout) can then expire, and a client's
-///   `disconnect` can lose unconfirmed messages. A client that has stopped reading can also stay
+/// * **On Linux, set `TCP_NOTSENT_LOWAT` in any loop that waits for readiness**, for example to 16 KiB,
+///   with the socket2 crate and its feature `all`. Otherwise the kernel hides the progress of a slow but
+///   steady reader. A server's [`write_timeout`](crate::ServerConfig::write_timeout) can then expire, and
+///   a client's `disconnect` can lose unconfirmed messages. A client that has stopped reading can also stay
 ///   connected far longer than [`strict_write_timeout`](crate::ServerConfig::strict_write_timeout).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "the driver must perform this I/O"]
