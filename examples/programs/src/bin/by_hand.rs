@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
-pub async fn drive<S: Session<Instant = Instant>>(
+pub(crate) async fn drive<S: Session<Instant = Instant>>(
     session: &mut S,
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     mut handle: impl FnMut(&mut S, S::Event) -> Result<(), RequestError>,
