@@ -157,10 +157,14 @@ async fn answer<B: Backend, T>(request: Request<T>, sources: &Sources<B>) -> Res
     if sources.hosts == Hosts::Loopback && !is_local(request.headers().get(HOST)) {
         return refuse(StatusCode::FORBIDDEN, "the host has to be localhost or an address");
     }
-    if request.method() != Method::GET {
-        let mut response = refuse(StatusCode::METHOD_NOT_ALLOWED, "nothing but GET is answered");
-        response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
-        return response;
+    match (request.method(), request.uri().path()) {
+        // hyper omits the body for HEAD. HAProxy checks health with OPTIONS by default, and a
+        // success on any other path would keep an unavailable broker in service.
+        (&Method::GET | &Method::HEAD, _) | (&Method::OPTIONS, "/health") => {}
+        (_, "/health") => {
+            return refuse_method("GET, HEAD, OPTIONS", "the method must be GET, HEAD or OPTIONS");
+        }
+        _ => return refuse_method("GET, HEAD", "the method must be GET or HEAD"),
     }
     let Some(from) = from(request.uri().query()) else {
         return refuse(StatusCode::BAD_REQUEST, "the query may be from=NUMBER and nothing else");
@@ -219,6 +223,12 @@ fn refuse(status: StatusCode, error: &'static str) -> Response<Full<Bytes>> {
     json(status, &Refusal { error })
 }
 
+fn refuse_method(allowed: &'static str, error: &'static str) -> Response<Full<Bytes>> {
+    let mut response = refuse(StatusCode::METHOD_NOT_ALLOWED, error);
+    response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
+    response
+}
+
 fn json(status: StatusCode, value: &impl Serialize) -> Response<Full<Bytes>> {
     // Serializing strings, numbers and lists cannot fail.
     let body = serde_json::to_vec(value).unwrap_or_default();
@@ -248,7 +258,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_get_of_known_paths_succeeds() {
+    async fn status_depends_on_method_path_and_query() {
         for (method, uri, expected) in [
             ("GET", "/", 200),
             ("GET", "/health", 200),
@@ -260,7 +270,7 @@ mod tests {
             ("GET", "/queues/", 404),
             ("GET", "/../queues", 404),
             ("POST", "/queues", 405),
-            ("HEAD", "/", 405),
+            ("HEAD", "/", 200),
             ("DELETE", "/queues", 405),
             ("OPTIONS", "/", 405),
         ] {
@@ -287,8 +297,11 @@ mod tests {
             ("127.0.0.1.evil.example", 403),
             ("", 403),
         ] {
-            assert_eq!(status(Hosts::Loopback, "GET", "/", host).await, expected, "{host}");
-            assert_eq!(status(Hosts::Any, "GET", "/", host).await, 200, "{host}");
+            for (method, uri) in [("GET", "/"), ("HEAD", "/"), ("OPTIONS", "/health")] {
+                let case = format!("{method} {host}");
+                assert_eq!(status(Hosts::Loopback, method, uri, host).await, expected, "{case}");
+                assert_eq!(status(Hosts::Any, method, uri, host).await, 200, "{case}");
+            }
         }
     }
 }

@@ -13,17 +13,38 @@ use tokio::net::TcpStream;
 use crate::support::{Peer, TestBroker, start, start_in_memory, start_with_backend, within};
 use crate::websocket_client::Socket;
 
+/// No server listens here.
+const UNREACHABLE: &str = "amqp://guest:hush@127.0.0.1:1/%2f";
+
+struct Response {
+    status: u16,
+    /// The header lines, except `date`, which differs between responses.
+    headers: Vec<String>,
+    body: String,
+}
+
 /// Sends an HTTP request such as `GET /queues`, and returns the status and the body.
 pub(crate) async fn request(address: SocketAddr, line: &str) -> (u16, Value) {
+    let response = response_to(address, line).await;
+    (response.status, serde_json::from_str(&response.body).unwrap())
+}
+
+async fn response_to(address: SocketAddr, line: &str) -> Response {
+    exchange(address, &format!("{line} HTTP/1.1\r\nHost: {address}\r\n\r\n")).await
+}
+
+/// Writes a whole HTTP request, and reads to the end of the stream.
+async fn exchange(address: SocketAddr, request: &str) -> Response {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    let request = format!("{line} HTTP/1.1\r\nHost: {address}\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();
     within(stream.read_to_string(&mut answer)).await.unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     assert!(head.contains("\r\ncontent-type: application/json\r\n"), "{head}");
+    assert!(!head.contains("\r\naccess-control-"), "{head}");
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    (status, serde_json::from_str(body).unwrap())
+    let headers = head.lines().skip(1).filter(|line| !line.starts_with("date:"));
+    Response { status, headers: headers.map(String::from).collect(), body: body.to_owned() }
 }
 
 pub(crate) async fn get(broker: &TestBroker, path: &str) -> Value {
@@ -215,14 +236,14 @@ async fn response_lists_at_most_1000_queues() {
 
 #[tokio::test]
 async fn rabbitmq_queues_are_not_listed() {
-    let amqp = Amqp::new("amqp://guest:hush@127.0.0.1:1/%2f").unwrap();
+    let amqp = Amqp::new(UNREACHABLE).unwrap();
     let broker = start_with_backend(Config::default(), amqp).await;
     let (status, body) = request(broker.admin, "GET /queues").await;
     assert_eq!((status, body), (404, json!({ "error": "the queues are in a RabbitMQ: ask that" })));
 }
 
 #[tokio::test]
-async fn only_get_is_allowed() {
+async fn invalid_request_gets_an_error() {
     let broker = start().await;
     let index = get(&broker, "/").await;
     assert!(index["software"].as_str().unwrap().starts_with("stomp-broker/"), "{index}");
@@ -235,6 +256,52 @@ async fn only_get_is_allowed() {
         let (status, body) = request(broker.admin, line).await;
         assert_eq!(status, expected, "{line}");
         assert!(body["error"].is_string(), "{body}");
+    }
+}
+
+#[tokio::test]
+async fn head_gets_the_response_of_get_without_its_body() {
+    let broker = start().await;
+    for path in ["/", "/health", "/connections", "/queues", "/queues?from=x", "/nothing"] {
+        let get = response_to(broker.admin, &format!("GET {path}")).await;
+        let head = response_to(broker.admin, &format!("HEAD {path}")).await;
+        assert_eq!((head.status, head.headers), (get.status, get.headers), "{path}");
+        assert_eq!(head.body, "", "{path}");
+    }
+}
+
+#[tokio::test]
+async fn health_has_the_same_status_for_get_head_and_options() {
+    let healthy = start().await;
+    let unavailable = start_with_backend(Config::default(), Amqp::new(UNREACHABLE).unwrap()).await;
+    for (broker, expected) in [(healthy, 200), (unavailable, 503)] {
+        for method in ["GET", "HEAD", "OPTIONS"] {
+            let response = response_to(broker.admin, &format!("{method} /health")).await;
+            assert_eq!(response.status, expected, "{method}");
+            assert_eq!(response.body.is_empty(), method == "HEAD", "{method}");
+            // HAProxy's check uses HTTP/1.0, without `Host`.
+            let check = format!("{method} /health HTTP/1.0\r\n\r\n");
+            assert_eq!(exchange(broker.admin, &check).await.status, expected, "{method}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn refused_method_gets_the_methods_of_its_path() {
+    let broker = start().await;
+    for (line, allowed, named) in [
+        ("POST /health", "GET, HEAD, OPTIONS", "GET, HEAD or OPTIONS"),
+        ("DELETE /queues", "GET, HEAD", "GET or HEAD"),
+        ("OPTIONS /", "GET, HEAD", "GET or HEAD"),
+        ("OPTIONS *", "GET, HEAD", "GET or HEAD"),
+        ("OPTIONS /connections", "GET, HEAD", "GET or HEAD"),
+        ("OPTIONS /queues", "GET, HEAD", "GET or HEAD"),
+        ("OPTIONS /health/", "GET, HEAD", "GET or HEAD"),
+    ] {
+        let Response { status, headers, body } = response_to(broker.admin, line).await;
+        assert_eq!(status, 405, "{line}");
+        assert!(headers.contains(&format!("allow: {allowed}")), "{line}: {headers:?}");
+        assert_eq!(body, format!(r#"{{"error":"the method must be {named}"}}"#), "{line}");
     }
 }
 
