@@ -30,6 +30,34 @@ async fn wildcards_select_messages_by_routing_key() {
 }
 
 #[tokio::test]
+async fn empty_key_has_no_words_but_an_empty_word_counts() {
+    let broker = start().await;
+    let mut peers = Vec::new();
+    for (destination, expected) in [
+        ("/exchange/amq.topic", &[""][..]),
+        ("/topic/#", &["", "a", ".", "a..b"]),
+        ("/topic/*", &["a"]),
+        ("/topic/#.*", &["a", ".", "a..b"]),
+        ("/topic/#.", &["."]),
+        ("/topic/*.*", &["."]),
+        ("/topic/a.*.b", &["a..b"]),
+    ] {
+        let mut peer = broker.client().await;
+        peer.subscribe(SubscribeRequest::new(destination)).await;
+        peers.push((peer, destination, expected));
+    }
+    let mut sender = broker.client().await;
+    sender.send("/exchange/amq.topic", "").await;
+    for key in ["a", ".", "a..b"] {
+        sender.send(&format!("/exchange/amq.topic/{key}"), key).await;
+    }
+    for (mut peer, destination, expected) in peers {
+        assert_eq!(peer.bodies(expected.len()).await, expected, "{destination}");
+        peer.expect_silence().await;
+    }
+}
+
+#[tokio::test]
 async fn queue_with_two_matching_bindings_gets_one_copy() {
     let broker = start().await;
     let mut peer = broker.client().await;

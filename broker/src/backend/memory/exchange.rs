@@ -141,6 +141,14 @@ mod tests {
         exchanges
     }
 
+    fn assert_unbound(exchanges: &Exchanges) {
+        assert_eq!(exchanges.bindings(), 0);
+        for (name, exchange) in &exchanges.all {
+            assert!(exchange.bindings.is_empty() && exchange.patterns.is_empty(), "{name}");
+        }
+        assert!(exchanges.bound.is_empty());
+    }
+
     #[test]
     fn overlapping_bindings_route_once() {
         let exchanges = bound(&[
@@ -182,14 +190,20 @@ mod tests {
         assert_eq!(exchanges.route("amq.fanout", "a.*"), []);
         exchanges.unbind(FIRST);
         exchanges.unbind(SECOND);
-        assert_eq!(exchanges.bindings(), 0);
-        assert!(
-            exchanges
-                .all
-                .iter()
-                .all(|(_, exchange)| exchange.bindings.is_empty() && exchange.patterns.is_empty())
-        );
-        assert!(exchanges.bound.is_empty());
+        assert_unbound(&exchanges);
+    }
+
+    #[test]
+    fn empty_pattern_gets_only_the_empty_key_and_ends_with_its_queue() {
+        let mut exchanges = bound(&[("amq.topic", "", FIRST), ("amq.topic", "*", SECOND)]);
+        for (key, queues) in [("", &[FIRST][..]), ("a", &[SECOND]), (".", &[])] {
+            assert_eq!(exchanges.route("amq.topic", key), queues, "{key}");
+        }
+        exchanges.unbind(FIRST);
+        assert_eq!(exchanges.route("amq.topic", ""), []);
+        assert_eq!(exchanges.route("amq.topic", "a"), [SECOND]);
+        exchanges.unbind(SECOND);
+        assert_unbound(&exchanges);
     }
 
     #[test]

@@ -101,7 +101,12 @@ impl Patterns {
 }
 
 /// Splits a pattern or routing key at its dots.
+///
+/// As in RabbitMQ, an empty key has no words, whereas `a..b` has three.
 pub(super) fn words(key: &str) -> SmallVec<[&str; 8]> {
+    if key.is_empty() {
+        return SmallVec::new();
+    }
     key.split('.').collect()
 }
 
@@ -151,7 +156,7 @@ mod tests {
     fn trie_matches_the_definition_and_stays_compact() {
         let mut rng = Rng::with_seed(1);
         let random = |rng: &mut Rng| -> Vec<_> {
-            (0..rng.usize(1..7)).map(|_| ["a", "b", "", "*", "#"][rng.usize(..5)]).collect()
+            (0..rng.usize(..7)).map(|_| ["a", "b", "", "*", "#"][rng.usize(..5)]).collect()
         };
         let mut trie = Patterns::default();
         let mut bound = Vec::new();
@@ -175,13 +180,15 @@ mod tests {
     fn star_matches_one_word_and_hash_any_number() {
         for (pattern, fitting, unfit) in [
             ("a.b", &["a.b"][..], &["a", "a.b.c", "a.c", "A.b", ""][..]),
-            ("*", &["a", ""], &["a.b"]),
+            ("", &[""], &["a", "."]),
+            ("*", &["a"], &["a.b", ""]),
+            ("*.*", &["a.b", "a.", "."], &["a", ""]),
             ("a.*.c", &["a.b.c", "a..c"], &["a.c", "a.b.b.c"]),
             ("#", &["", "a", "a.b.c"], &[]),
             ("a.#", &["a", "a.b", "a.b.c"], &["b", "ab"]),
             ("#.c", &["c", "a.c", "a.c.c"], &["a", "c.a"]),
             ("#.a.#.b.#", &["a.b", "x.a.y.b.z", "a.a.b.b"], &["b.a", "a", "b"]),
-            ("#.*", &["a", "a.b", ""], &[]),
+            ("#.*", &["a", "a.b"], &[""]),
             ("a.#.#.b", &["a.b", "a.x.b"], &["a", "a.b.c"]),
             ("*.#.*", &["a.b", "a.b.c"], &["a"]),
             ("a*", &["a*"], &["ab"]),
