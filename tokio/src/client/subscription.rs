@@ -87,7 +87,7 @@ impl<'a> Subscribe<'a> {
     ///
     /// Within one session, do not reuse an id on a quorum queue: with `prefetch(1)`, RabbitMQ 4.2
     /// can stop delivering. On Spring, a subscription that reuses an id at once can stay silent
-    /// although its status is `Active`. Generated ids avoid both.
+    /// although its status is `Active`.
     ///
     /// Use [no backslash](crate::guide::pitfalls#a-backslash-ends-the-session-or-changes-a-value) in an
     /// id, because RabbitMQ's messages then cannot be acknowledged.
