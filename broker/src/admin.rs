@@ -86,6 +86,9 @@ async fn handle<B: Backend>(stream: TcpStream, sources: Arc<Sources<B>>) {
         .header_read_timeout(TIMEOUT)
         .max_buf_size(MAX_HEAD_LEN)
         .keep_alive(false)
+        // Otherwise a client's EOF or reset cancels the health check that all clients share, and
+        // a client that has only closed its sending side gets no response.
+        .half_close(true)
         .serve_connection(TokioIo::new(stream), answer);
     match timeout(TIMEOUT, connection).await {
         Ok(Ok(())) => {}

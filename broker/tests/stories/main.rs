@@ -17,6 +17,7 @@ mod amqp_connection;
 mod amqp_deleted_queues;
 mod amqp_frame_max;
 mod amqp_frames;
+mod amqp_health;
 mod amqp_hosts;
 #[cfg(unix)]
 mod amqp_in_flight;
