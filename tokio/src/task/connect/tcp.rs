@@ -53,7 +53,7 @@ impl Candidates {
             None => lookup_host((host, port)).await?.collect(),
         };
         let connect = |address| async move { Ok((address, TcpStream::connect(address).await?)) };
-        let (chosen, socket) = race(addresses.clone(), connect).await?;
+        let (chosen, socket) = race(addresses.clone(), connect).await.map_err(eperm_as_outage)?;
         addresses.retain(|address| *address != chosen);
         self.0 = Some(addresses);
         // A request is often one small frame, which Nagle's algorithm would delay.
@@ -63,6 +63,16 @@ impl Candidates {
         }
         Ok(socket)
     }
+}
+
+/// Gives EPERM the kind `HostUnreachable` on Linux, where Cilium can return it for a Kubernetes Service
+/// without a ready pod. Its own kind, `PermissionDenied`, would count as a refused login.
+fn eperm_as_outage(error: io::Error) -> io::Error {
+    const EPERM: i32 = 1;
+    if cfg!(target_os = "linux") && error.raw_os_error() == Some(EPERM) {
+        return io::Error::new(io::ErrorKind::HostUnreachable, error);
+    }
+    error
 }
 
 async fn race<S, F>(
