@@ -34,6 +34,7 @@ mod amqp_refused_subscribe;
 #[cfg(unix)]
 mod amqp_restart;
 mod amqp_stalls;
+mod amqp_tls_hint;
 mod close_codes;
 mod ended_subscriptions;
 mod failed_commits;

@@ -3,6 +3,7 @@
 use alloc::sync::Arc;
 use core::fmt;
 use core::net::SocketAddr;
+use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
 use std::io;
 
@@ -203,7 +204,11 @@ impl Amqp {
     ///
     /// Fails if the connection or the login is refused, or if either step takes more than 10 s.
     pub async fn check(&self) -> io::Result<()> {
-        let connected = self.endpoint.connect(&self.endpoint.uri.vhost, None).await;
+        let was_accepted = Arc::new(AtomicBool::new(false));
+        let flag = was_accepted.clone();
+        let on_accepted = move || flag.store(true, Ordering::Relaxed);
+        let connected =
+            self.endpoint.connect_and_notify(&self.endpoint.uri.vhost, None, on_accepted).await;
         let connected = connected.map_err(|error| {
             let is_amqp = matches!(error.kind(), ErrorKind::ProtocolError(_));
             let denial = self.endpoint.denial(&error, &self.endpoint.uri.vhost);
@@ -211,8 +216,9 @@ impl Amqp {
             if (is_amqp && self.endpoint.is_ambiguous) || matches!(denial, Denial::EmptyHostInUri) {
                 return self.unavailable(denial);
             }
-            let is_closed = matches!(error.kind(), ErrorKind::IOError(cause) if cause.kind() == io::ErrorKind::ConnectionRefused);
-            if is_amqp || is_closed || self.endpoint.tls.is_some() {
+            // A TLS port accepts the TCP connection. The error's kind does not show that, because
+            // a timeout can occur before or after.
+            if is_amqp || !was_accepted.load(Ordering::Relaxed) || self.endpoint.tls.is_some() {
                 return self.unavailable(error);
             }
             self.unavailable(format!("{error}; if this is its TLS port, use amqps://"))

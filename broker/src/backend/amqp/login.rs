@@ -72,10 +72,20 @@ impl Endpoint {
     /// # Panics
     ///
     /// lapin panics if `virtual_host` is longer than 255 bytes.
-    pub(super) async fn connect(
+    pub(super) fn connect(
         &self,
         virtual_host: &str,
         login: Option<Login>,
+    ) -> impl Future<Output = Result<AmqpConnection, Error>> {
+        self.connect_and_notify(virtual_host, login, || ())
+    }
+
+    /// Like [`Self::connect`], but calls `on_accepted` when the TCP connection is established.
+    pub(super) async fn connect_and_notify(
+        &self,
+        virtual_host: &str,
+        login: Option<Login>,
+        on_accepted: impl Fn() + Send + Sync + 'static,
     ) -> Result<AmqpConnection, Error> {
         let Self { mut uri, tls, on_thread_start, .. } = self.clone();
         let tls =
@@ -105,6 +115,7 @@ impl Endpoint {
                 // These futures are boxed, because they contain the large state of TLS, and each
                 // session's thread keeps the stack that it has touched.
                 let stream = Box::pin(uri.connect_async(&runtime)).await?;
+                on_accepted();
                 if let AsyncTcpStream::Plain(stream) = &stream {
                     GuardedSocket::open(&socket, duplicate(stream.get_ref())?)?;
                 }
