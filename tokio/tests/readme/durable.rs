@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 
 use futures_util::future::try_join_all;
-use stomp_tokio::{AckMode, Address, Client, Subscribe};
+use stomp_tokio::{AckMode, Address, Client, Subscribe, Subscription};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Lines};
 use tokio::net::{TcpListener, lookup_host};
 use tokio::process::{Child, ChildStdout};
@@ -16,6 +16,7 @@ use crate::backlog::quorum_url;
 use crate::{example, listen_again, local_url, proxy, start_broker, url, with_timeout};
 
 const TOPIC: &str = "/topic/orders";
+const EXCHANGE: &str = "/exchange/amq.direct/orders";
 /// The program's default id.
 const BILLING: &str = "billing-orders";
 const SHIPPING: &str = "shipping-orders";
@@ -54,6 +55,7 @@ async fn assert_recipe_holds(url: &str) {
     assert_deletion_removes_only_its_backlog(url).await;
     assert_upgrade_finds_the_old_backlog(url).await;
     assert_old_reader_finishes_a_shared_backlog(url).await;
+    assert_exchange_needs_a_non_exclusive_queue(url).await;
 }
 
 async fn assert_each_application_gets_everything(url: &str) {
@@ -189,6 +191,55 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     delete(url, BILLING).await;
 }
 
+/// Follows the recipe's note on `/exchange`, and the changelog's step for a reader that did not.
+async fn assert_exchange_needs_a_non_exclusive_queue(url: &str) {
+    // STOMP cannot delete the new queue, so each run has its own key.
+    let exchange = format!("{EXCHANGE}-{}", fastrand::u64(..));
+    let start = async |id: &str, is_exclusive: bool| {
+        let client = Client::connect(url).await.unwrap();
+        let mut subscribe = client
+            .subscribe(&exchange)
+            .id(id)
+            .header("durable", "true")
+            .header("auto-delete", "false")
+            .ack_mode(AckMode::ClientIndividual)
+            .prefetch(8);
+        if !is_exclusive {
+            subscribe = subscribe.header("exclusive", "false");
+        }
+        let orders = with_timeout(subscribe.into_future()).await;
+        (client, orders)
+    };
+    let (old_reader, old_orders) = start("old", true).await;
+    publish_to(url, &exchange, 0..20).await;
+    let (refused, result) = start("old", false).await;
+    assert!(result.unwrap_err().to_string().contains("resource_locked"), "{url}");
+    refused.disconnect().await;
+    let (new_reader, _new_orders) = start("new", false).await;
+    assert_receives(url, old_orders.unwrap(), 0..20).await;
+    old_reader.disconnect().await;
+    new_reader.disconnect().await;
+
+    // RabbitMQ deletes the old queue in the background, and can refuse a SEND meanwhile.
+    sleep(Duration::from_secs(2)).await;
+    publish_to(url, &exchange, 20..40).await;
+    let (old_reader, old_orders) = start("old", true).await;
+    let (new_reader, new_orders) = start("new", false).await;
+    publish_to(url, &exchange, 40..41).await;
+    assert_receives(url, old_orders.unwrap(), 40..41).await;
+    assert_receives(url, new_orders.unwrap(), 20..41).await;
+    old_reader.disconnect().await;
+    new_reader.disconnect().await;
+}
+
+async fn assert_receives(url: &str, mut subscription: Subscription, orders: Range<usize>) {
+    for expected in orders {
+        let order = with_timeout(subscription.next()).await.unwrap();
+        assert_eq!(order.body().trim_ascii(), expected.to_string().as_bytes(), "{url}");
+        order.ack().await.unwrap();
+    }
+}
+
 /// A running copy of the program.
 struct Reader {
     url: String,
@@ -238,10 +289,14 @@ fn parse_order(line: &str) -> usize {
 }
 
 async fn publish(url: &str, orders: Range<usize>) {
+    publish_to(url, TOPIC, orders).await;
+}
+
+async fn publish_to(url: &str, destination: &str, orders: Range<usize>) {
     let client = Client::connect(url).await.unwrap();
     let mut receipts = Vec::new();
     for order in orders {
-        let send = client.send(TOPIC).header("persistent", "true");
+        let send = client.send(destination).header("persistent", "true");
         receipts.push(send.body(format!("{order:<BODY_LEN$}")).start().await);
     }
     with_timeout(try_join_all(receipts)).await.unwrap();
