@@ -63,6 +63,7 @@ pub mod testing;
 /// [returned-messages]: crate::Subscription#returned-messages
 /// [servers-page]: crate::guide::servers
 /// [spring-disconnects-a-slow-subscriber]: crate::guide::pitfalls#spring-disconnects-a-slow-subscriber
+/// [spring-refuses-a-frame-after-the-call-has-succeeded]: crate::guide::pitfalls#spring-refuses-a-frame-after-the-call-has-succeeded
 /// [stopping-after-a-job]: crate::guide::servers#stopping-after-a-job
 /// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
 /// [unsubscribing-loses-messages]: crate::guide::pitfalls#unsubscribing-loses-messages
