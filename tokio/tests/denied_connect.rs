@@ -2,8 +2,8 @@
 //!
 //! A filter that causes EPERM needs privileges, so this program replaces the C library's `connect`.
 
-#![cfg(test)]
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
+#![expect(clippy::unwrap_used, clippy::panic, reason = "a test may panic where it sets things up")]
 
 #[expect(dead_code, reason = "the suite `readme` runs `main`")]
 #[path = "../examples/refused_login.rs"]
