@@ -212,9 +212,19 @@ async fn assert_exchange_needs_a_non_exclusive_queue(url: &str) {
     };
     let (old_reader, old_orders) = start("old", true).await;
     publish_to(url, &exchange, 0..20).await;
-    let (refused, result) = start("old", false).await;
-    assert!(result.unwrap_err().to_string().contains("resource_locked"), "{url}");
-    refused.disconnect().await;
+    let (same_id, result) = start("old", false).await;
+    same_id.disconnect().await;
+    let Err(error) = result else {
+        // RabbitMQ 4.3's plugin has declared a quorum queue, which is never exclusive. Its id can stay.
+        assert_eq!(url, quorum_url("RABBITMQ"));
+        old_reader.disconnect().await;
+        publish_to(url, &exchange, 20..40).await;
+        let (reader, orders) = start("old", false).await;
+        assert_receives(url, orders.unwrap(), 0..40).await;
+        reader.disconnect().await;
+        return;
+    };
+    assert!(error.to_string().contains("resource_locked"), "{url}");
     let (new_reader, _new_orders) = start("new", false).await;
     assert_receives(url, old_orders.unwrap(), 0..20).await;
     old_reader.disconnect().await;
@@ -232,10 +242,13 @@ async fn assert_exchange_needs_a_non_exclusive_queue(url: &str) {
     new_reader.disconnect().await;
 }
 
+/// Asserts that the next messages are these orders. Redelivered ones can arrive in any order.
 async fn assert_receives(url: &str, mut subscription: Subscription, orders: Range<usize>) {
-    for expected in orders {
+    let mut missing: BTreeSet<_> = orders.collect();
+    while !missing.is_empty() {
         let order = with_timeout(subscription.next()).await.unwrap();
-        assert_eq!(order.body().trim_ascii(), expected.to_string().as_bytes(), "{url}");
+        let number = parse_order(&String::from_utf8_lossy(order.body()));
+        assert!(missing.remove(&number), "{url}: unexpected order {number}");
         order.ack().await.unwrap();
     }
 }
