@@ -138,7 +138,7 @@ async fn assert_deletion_removes_only_its_backlog(url: &str) {
 /// Follows the changelog's steps for a reader that had no id.
 async fn assert_upgrade_finds_the_old_backlog(url: &str) {
     let old_reader = Client::connect(url).await.unwrap();
-    let mut orders = subscribe(&old_reader).await.unwrap();
+    let mut orders = subscribe(&old_reader, TOPIC).await.unwrap();
     publish(url, 0..1).await;
     let order = with_timeout(orders.next()).await.unwrap();
     let old_id = order.header("subscription").unwrap().into_owned();
@@ -157,7 +157,7 @@ async fn assert_upgrade_finds_the_old_backlog(url: &str) {
 /// Follows the changelog's step for a reader that had neither an id nor `auto-delete:false`.
 async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     let old_reader = Client::connect(url).await.unwrap();
-    let mut orders = subscribe_with_only_durable(&old_reader).await.unwrap();
+    let mut orders = subscribe_with_only_durable(&old_reader, TOPIC).await.unwrap();
     publish(url, 0..ORDERS).await;
     let new_reader = Reader::start(url, &[]).await;
     publish(url, ORDERS..2 * ORDERS).await;
@@ -173,14 +173,14 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     let order = with_timeout(orders.next()).await.unwrap();
     let old_id = order.header("subscription").unwrap().into_owned();
     let refused = Client::connect(url).await.unwrap();
-    let result = with_timeout(subscribe(&refused).id(old_id.clone()).into_future()).await;
+    let result = with_timeout(subscribe(&refused, TOPIC).id(old_id.clone()).into_future()).await;
     assert!(result.unwrap_err().to_string().contains("precondition_failed"), "{url}");
     refused.disconnect().await;
     old_reader.disconnect().await;
     // RabbitMQ deletes the queue in the background, and can refuse a SEND meanwhile.
     sleep(Duration::from_secs(2)).await;
     let separate = Client::connect(url).await.unwrap();
-    let mut orders = subscribe_with_only_durable(&separate).id(old_id).await.unwrap();
+    let mut orders = subscribe_with_only_durable(&separate, TOPIC).id(old_id).await.unwrap();
     publish(url, last + 1..last + 2).await;
     let order = with_timeout(orders.next()).await.unwrap();
     assert_eq!(order.body().trim_ascii(), (last + 1).to_string().as_bytes(), "{url}");
@@ -197,13 +197,7 @@ async fn assert_exchange_needs_a_non_exclusive_queue(url: &str) {
     let exchange = format!("{EXCHANGE}-{}", fastrand::u64(..));
     let start = async |id: &str, is_exclusive: bool| {
         let client = Client::connect(url).await.unwrap();
-        let mut subscribe = client
-            .subscribe(&exchange)
-            .id(id)
-            .header("durable", "true")
-            .header("auto-delete", "false")
-            .ack_mode(AckMode::ClientIndividual)
-            .prefetch(8);
+        let mut subscribe = subscribe(&client, &exchange).id(id);
         if !is_exclusive {
             subscribe = subscribe.header("exclusive", "false");
         }
@@ -317,18 +311,18 @@ async fn publish_to(url: &str, destination: &str, orders: Range<usize>) {
 }
 
 /// Prepares a subscription with the recipe's headers, but without an id.
-fn subscribe(client: &Client) -> Subscribe<'_> {
-    subscribe_with_only_durable(client).header("auto-delete", "false")
+fn subscribe<'a>(client: &'a Client, destination: &str) -> Subscribe<'a> {
+    subscribe_with_only_durable(client, destination).header("auto-delete", "false")
 }
 
-fn subscribe_with_only_durable(client: &Client) -> Subscribe<'_> {
-    let subscribe = client.subscribe(TOPIC).ack_mode(AckMode::ClientIndividual).prefetch(8);
+fn subscribe_with_only_durable<'a>(client: &'a Client, destination: &str) -> Subscribe<'a> {
+    let subscribe = client.subscribe(destination).ack_mode(AckMode::ClientIndividual).prefetch(8);
     subscribe.header("durable", "true")
 }
 
 async fn delete(url: &str, id: &str) {
     let client = Client::connect(url).await.unwrap();
-    let orders = with_timeout(subscribe(&client).id(id).into_future()).await.unwrap();
+    let orders = with_timeout(subscribe(&client, TOPIC).id(id).into_future()).await.unwrap();
     with_timeout(orders.unsubscribe_with(&[("durable", "true")])).await.unwrap();
     client.disconnect().await;
 }
