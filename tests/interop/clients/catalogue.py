@@ -4,7 +4,7 @@ import sys
 from dataclasses import dataclass
 
 from harness import place
-from peers import spring
+from peers import activemq, maven, spring
 
 ALL = ("1.0", "1.1", "1.2")
 # One after the other, and then all of them in one offer.
@@ -13,7 +13,7 @@ AND_ANY = (*ALL, "1.0,1.1,1.2")
 PYTHON = place.CACHE / "python"
 NODE = place.CACHE / "node"
 EXAMPLES = place.TARGET / "debug" / "examples"
-JARS = "/usr/share/activemq/lib/*"
+KROSSBOW = maven.Jars(("krossbow",), ("krossbow",))
 
 
 @dataclass(frozen=True)
@@ -27,6 +27,10 @@ class Client:
     is_quick: bool = False
     # What it names in the header `host`, if it sends one.
     virtual_host: str = "/"
+
+
+def build_krossbow() -> None:
+    KROSSBOW.compile_kotlin(place.CLIENTS / "kotlin" / "KrossbowStory.kt")
 
 
 def _python(name, script, versions, **options):
@@ -65,15 +69,11 @@ CLIENTS = (
         "php", ("php", place.CLIENTS / "php" / "stomp.php"), {"tcp": ALL},
         packages=("php8.2-cli", "php8.2-stomp"),
     ),
-    Client(
-        "java", ("java", "-cp", JARS, place.CLIENTS / "java" / "Story.java"), {"tcp": ALL},
-        packages=("activemq", "openjdk-17-jdk-headless"),
-    ),
+    Client("java", (*activemq.JARS.java(), "Story"), {"tcp": ALL}),
     # It always offers 1.1 and 1.2.
-    Client(
-        "spring", (*spring.JAVA, place.CLIENTS / "java" / "SpringStory.java"), {"ws": ("1.2",)},
-        is_quick=True,
-    ),
+    Client("spring", (*spring.JARS.java(), "SpringStory"), {"ws": ("1.2",)}, is_quick=True),
+    # It always offers all versions.
+    Client("krossbow", (*KROSSBOW.java(), "KrossbowStoryKt"), {"ws": ("1.2",)}, is_quick=True),
     Client(
         "chromium", (sys.executable, place.INTEROP / "browser" / "run.py"), {"ws": AND_ANY},
         packages=("chromium",),

@@ -4,7 +4,6 @@ import copy
 import os
 import re
 import signal
-import sys
 import time
 import urllib.parse
 from collections.abc import Iterator
@@ -13,7 +12,9 @@ from pathlib import Path
 
 from harness import place
 from harness.ports import Ports
-from harness.process import ProcessError, accepts, output_of, running
+from harness.process import ProcessError, output_of, running
+from peers.activemq import ActiveMq
+from peers.artemis import artemis
 from peers.rabbitmq import RabbitMq, rabbitmq
 from peers.spring import spring
 
@@ -28,29 +29,35 @@ def stomp_url(port: int) -> str:
     return f"stomp://guest:guest@127.0.0.1:{port}/%2F"
 
 
+def websocket_url(port: int) -> str:
+    return f"ws://guest:guest@127.0.0.1:{port}/ws"
+
+
 @contextmanager
-def servers(folder: Path, ports: Ports, rabbit: RabbitMq, activemq: int, broker: int) -> Iterator[dict[str, str]]:
-    """Starts Spring and the scripted Artemis. Yields the environment variables that name all servers."""
-    default, prefixed = ports.take(), ports.take()
-    artemis = [sys.executable, place.INTEROP / "peers" / "artemis.py", default, prefixed]
+def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, broker: int) -> Iterator[dict[str, str]]:
+    """Starts Spring and Artemis. Yields the environment variables that name all servers."""
     with (
-        running(artemis, folder / "artemis.log", lambda: accepts(prefixed)),
+        artemis(folder, ports) as acceptors,
         spring(folder, ports.take()) as simple,
         spring(folder, ports.take(), relay=rabbit.tcp) as relay,
     ):
-        yield {
+        urls = {
             "SSL_CERT_FILE": str(rabbit.certificates.authority),
-            "STOMP_ACTIVEMQ": stomp_url(activemq),
-            "STOMP_ARTEMIS": stomp_url(prefixed),
-            "STOMP_ARTEMIS_MULTICAST": stomp_url(default),
+            "STOMP_ACTIVEMQ": stomp_url(classic.tcp),
+            "STOMP_ARTEMIS": stomp_url(acceptors.prefixed),
+            "STOMP_ARTEMIS_MULTICAST": stomp_url(acceptors.stock),
+            "STOMP_ARTEMIS_WS": websocket_url(acceptors.prefixed),
             "STOMP_GATEWAY": stomp_url(broker),
             "STOMP_RABBITMQ": stomp_url(rabbit.tcp),
             "STOMP_RABBITMQCTL": rabbit.control,
             "STOMP_RABBITMQ_TLS": f"stomps://guest:guest@127.0.0.1:{rabbit.tls}/%2F",
-            "STOMP_RABBITMQ_WS": f"ws://guest:guest@127.0.0.1:{rabbit.ws}/ws",
+            "STOMP_RABBITMQ_WS": websocket_url(rabbit.ws),
             "STOMP_SPRING": simple,
             "STOMP_SPRING_RELAY": relay,
         }
+        if classic.ws:
+            urls["STOMP_ACTIVEMQ_WS"] = websocket_url(classic.ws)
+        yield urls
 
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
@@ -64,7 +71,8 @@ def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
         raise ProcessError("the contract suite printed no table")
     for variable, url in urls.items():
         # The suite silently leaves out a server whose variable it does not know.
-        count = out.count(f" at 127.0.0.1:{urllib.parse.urlsplit(url).port}: ")
+        parts = urllib.parse.urlsplit(url)
+        count = out.count(f" at {parts.scheme}://127.0.0.1:{parts.port}: ")
         if not count and variable not in ("SSL_CERT_FILE", "STOMP_ARTEMIS_MULTICAST", "STOMP_RABBITMQCTL"):
             raise ProcessError(f"the contract suite did not use {variable}")
         if count:

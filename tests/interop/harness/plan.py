@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 
-from clients.catalogue import CLIENTS, NODE, OWN, PYTHON
+from clients.catalogue import CLIENTS, NODE, OWN, PYTHON, build_krossbow
 from harness import contract, place, probe
 from harness.check import FEATURES, OWN_FEATURES, Subject, play
 from harness.cluster import check_cluster
@@ -22,8 +22,10 @@ from harness.tls import check_tls
 from harness.topic_exchange import check_topic_exchange
 from harness.worker import check_worker
 from peers import install
-from peers.activemq import activemq
+from peers.activemq import activemq, install_activemq
+from peers.artemis import install_artemis
 from peers.broker import broker, build
+from peers.maven import maven_packages
 from peers.rabbitmq import install_rabbitmq, rabbitmq, rabbitmq_packages
 from peers.spring import build_spring
 
@@ -38,7 +40,7 @@ PLAYERS = 3
 QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes")
 PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
-TOOLS = {"javac": "default-jdk-headless", "npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
+TOOLS = {"npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
 
 
 class CheckError(Exception):
@@ -66,7 +68,7 @@ class Run:
         clients = list(self._wanted(CLIENTS))
         if not (clients or any(self._wanted(OWN)) or self.only in PARTS):
             raise CheckError("there is nothing of that name to run")
-        packages = {"activemq", *rabbitmq_packages()}
+        packages = {*maven_packages(), *rabbitmq_packages()}
         packages.update(package for tool, package in TOOLS.items() if not shutil.which(tool))
         packages.update(name for client in clients for name in client.packages)
         if self._includes("chat"):
@@ -75,7 +77,11 @@ class Run:
             packages.add("haproxy")
         install.apt(sorted(packages), may_install)
         install_rabbitmq()
+        install_activemq()
+        install_artemis()
         build_spring()
+        if any(client.name == "krossbow" for client in clients):
+            build_krossbow()
         install.venv(place.CLIENTS / "python" / "requirements.txt", PYTHON)
         install.node_modules(place.CLIENTS / "node" / "package.json", NODE)
         # It builds the broker and the examples too, and nothing after `cargo test --workspace`.
@@ -117,7 +123,7 @@ class Run:
                 for server in ours:
                     check_worker(server)
             if self._includes("contract") or self._includes("recipes"):
-                urls = start(contract.servers(folder, ports, rabbit, classic.tcp, ours[1].tcp))
+                urls = start(contract.servers(folder, ports, rabbit, classic, ours[1].tcp))
                 if self._includes("contract"):
                     self.guarantees = contract.check_guarantees(urls, self.is_quick)
                 if self._includes("recipes"):

@@ -36,7 +36,7 @@ def check_relay(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
             command = [BROKER, "--tcp", port, "--max-session-queues", MAX_SESSION_QUEUES, *options]
             with (
                 running(command, log, partial(accepts, port)),
-                spring(folder, ports.take(), port, main="Notifier", destination=destination) as url,
+                spring(folder, ports.take(), port, main="notifier.Notifier", destination=destination) as url,
             ):
                 status, out, err = output_of([*VISITORS, url, destination, len(messages)], {}, TIMEOUT)
             if status != 0 or out.splitlines() != messages:

@@ -1,23 +1,19 @@
-"""ActiveMQ Classic with nothing but its STOMP transport."""
+"""ActiveMQ Classic with its STOMP and WebSocket transports."""
 
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.process import accepts, running
-from peers import install
+from harness import place
+from harness.process import running
+from peers import maven
 
-JAR = "/usr/share/activemq/bin/activemq.jar"
-HOME = "/usr/share/activemq"
-CONFIGURATION = Path(__file__).with_name("activemq.xml")
-
-# Debian's build logs through log4j 1.2.
-LOGGING = """\
-log4j.rootLogger = INFO, out
-log4j.appender.out = org.apache.log4j.ConsoleAppender
-log4j.appender.out.layout = org.apache.log4j.PatternLayout
-log4j.appender.out.layout.ConversionPattern = %d %-5p %m%n
-"""
+VERSION = maven.version("activemq")
+# The Jetty of `pom.xml` fits only that file's ActiveMQ, so another version runs without WebSocket.
+HAS_WEBSOCKET = VERSION == maven.pinned_version("activemq")
+JARS = maven.Jars(
+    ("activemq", "activemq-websocket") if HAS_WEBSOCKET else ("activemq",), ("activemq", "jetty", "slf4j")
+)
 
 
 @dataclass(frozen=True)
@@ -26,6 +22,7 @@ class ActiveMq:
 
     name: str
     tcp: int
+    ws: int | None
     pid: int
     kind: str = "activemq"
 
@@ -34,33 +31,25 @@ class ActiveMq:
 
 
 def install_activemq():
-    install.apt(["activemq"])
+    """Builds the broker, and the story of its client."""
+    JARS.compile_java(Path(__file__).parent / "activemq_app" / "ActiveMq.java", place.CLIENTS / "java" / "Story.java")
 
 
 @contextmanager
 def activemq(folder, ports, heap="256m", in_memory=False):
-    """Starts a broker with its data in `folder`. With `in_memory`, it has no store and no topic policy."""
+    """Starts a broker with its data in `folder`. With `in_memory`, it has no store, topic policy or WebSocket."""
     base = folder / "activemq"
     base.mkdir()
-    port = ports.take()
-    logging = base / "log4j.properties"
-    logging.write_text(LOGGING)
+    log = base / "out.log"
+    tcp, ws = ports.take(), None
+    # Unlike the other Java peers, it keeps the optimising compiler, because the benchmark measures it.
+    java = ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", f"-Djava.io.tmpdir={base}", "-cp", JARS.class_path]
     if in_memory:
-        uri = (
-            f"broker:(stomp://127.0.0.1:{port}?transport.closeAsync=false)"
-            "?brokerName=interop&persistent=false&useJmx=false&schedulerSupport=false"
-        )
+        command = [*java, "ActiveMq", f"stomp://127.0.0.1:{tcp}?transport.closeAsync=false"]
     else:
-        configuration = base / "activemq.xml"
-        configuration.write_text(CONFIGURATION.read_text().format(data=base, port=port))
-        uri = f"xbean:{configuration.as_uri()}"
-    java = [
-        "java", f"-Xmx{heap}", "-XX:+UseSerialGC", "-Djava.awt.headless=true",
-        f"-Dactivemq.home={HOME}", f"-Dactivemq.base={base}", f"-Dactivemq.conf={base}",
-        f"-Dactivemq.data={base}", f"-Dactivemq.classpath={base}",
-        f"-Dlog4j.configuration=file:{logging}", f"-Djava.io.tmpdir={base}",
-        "-jar", JAR, "start", uri,
-    ]
-    with running(java, base / "out.log", lambda: accepts(port)) as pid:
-        version = install.apt_version("activemq").partition("+")[0]
-        yield ActiveMq(f"ActiveMQ {version}", port, pid)
+        command = [*java, f"-Ddata={base}", "ActiveMq", f"stomp://127.0.0.1:{tcp}"]
+        if HAS_WEBSOCKET:
+            ws = ports.take()
+            command.append(f"ws://127.0.0.1:{ws}")
+    with running(command, log, lambda: "server started" in log.read_text(errors="replace"), timeout=180) as pid:
+        yield ActiveMq(f"ActiveMQ {VERSION}", tcp, ws, pid)

@@ -23,7 +23,7 @@ OPEN_HOSTS = ("stories/50% & more", "127.0.0.1")
 CLOSED_HOST = "stories-closed"
 # A login that is only found by a broker that removes the escapes of CONNECT.
 ESCAPED_LOGIN = ("es:caped", r"pa:ss\c")
-# The system login and the client login of spring_app/Notifier.java.
+# The system login and the client login of spring_app/notifier/Notifier.java.
 RELAY_LOGINS = (("app", "app-secret"), ("web", "web-secret"))
 # The contract suite selects one of these by the end of a queue's name, because STOMP cannot declare it.
 DELIVERY_LIMITS = (1, 2, 5, 20)

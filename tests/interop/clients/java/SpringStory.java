@@ -12,7 +12,7 @@ import java.util.concurrent.LinkedBlockingQueue;
 import org.springframework.messaging.simp.stomp.StompHeaders;
 import org.springframework.messaging.simp.stomp.StompSession;
 import org.springframework.messaging.simp.stomp.StompSessionHandlerAdapter;
-import org.springframework.scheduling.concurrent.ConcurrentTaskScheduler;
+import org.springframework.scheduling.concurrent.SimpleAsyncTaskScheduler;
 import org.springframework.web.socket.client.standard.StandardWebSocketClient;
 import org.springframework.web.socket.messaging.WebSocketStompClient;
 
@@ -41,15 +41,16 @@ public class SpringStory extends StompSessionHandlerAdapter {
     }
 
     void play() throws Exception {
-        System.out.println("peer Spring WebSocketStompClient");
+        String version = WebSocketStompClient.class.getPackage().getImplementationVersion();
+        System.out.println("peer Spring WebSocketStompClient " + version);
         var client = new WebSocketStompClient(new StandardWebSocketClient());
-        client.setTaskScheduler(new ConcurrentTaskScheduler());
+        client.setTaskScheduler(new SimpleAsyncTaskScheduler());
         client.setDefaultHeartbeat(new long[] {2000, 2000});
         var login = new StompHeaders();
         login.setLogin("guest");
         login.setPasscode("guest");
         var url = java.net.URI.create("ws://127.0.0.1:" + System.getenv("STOMP_PORT") + "/ws");
-        session = client.connect(url, null, login, this).get(TIMEOUT, SECONDS);
+        session = client.connectAsync(url, null, login, this).get(TIMEOUT, SECONDS);
         session.setAutoReceipt(true);
         var agreed = connected.get(TIMEOUT, SECONDS);
         require(System.getenv("STOMP_VERSION").equals(agreed.getFirst("version")), agreed);

@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from websockets.sync.client import ClientConnection, connect
 
 TIMEOUT = 60
+# Spring keeps the cause of an interceptor's refusal in its log.
+REFUSAL = "Failed to send message to ExecutorSubscribableChannel[clientInboundChannel]"
 
 
 def expect(visitor: ClientConnection, command: str) -> str:
@@ -46,8 +48,11 @@ def check_access(url: str, destination: str) -> None:
     ]
     for headers in refused:
         with visit(url) as visitor:
+            # If it refuses a frame while it is still writing CONNECTED, Spring can close without the ERROR.
+            visitor.send("SUBSCRIBE\nid:1\ndestination:/topic/news\nreceipt:1\n\n\0")
+            expect(visitor, "RECEIPT")
             visitor.send(f"SUBSCRIBE\nid:0\n{headers}\nreceipt:0\n\n\0")
-            if "Access is denied" not in (error := expect(visitor, "ERROR")):
+            if REFUSAL not in (error := expect(visitor, "ERROR")):
                 sys.exit(f"expected the application to refuse {headers!r}, got {error!r}")
 
     # The topic itself is allowed, and so are all four headers.

@@ -1,6 +1,8 @@
-// A Spring application that notifies its visitors through a relay, set up as docs/broker.md advises.
+// A Spring Boot application that notifies its visitors through a relay, set up as docs/broker.md advises.
 //
-// System properties: `port`; `relay`, the STOMP port of the broker; and `destination`, the user destination.
+// Properties: `relay`, the STOMP port of the broker, and `destination`, the user destination.
+
+package notifier;
 
 import java.security.Principal;
 import java.util.Arrays;
@@ -8,51 +10,72 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import org.springframework.context.annotation.Configuration;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.beans.factory.annotation.Value;
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.event.EventListener;
 import org.springframework.http.server.ServerHttpRequest;
 import org.springframework.messaging.Message;
 import org.springframework.messaging.MessageChannel;
 import org.springframework.messaging.simp.SimpMessageHeaderAccessor;
 import org.springframework.messaging.simp.SimpMessageType;
+import org.springframework.messaging.simp.SimpMessagingTemplate;
 import org.springframework.messaging.simp.annotation.SubscribeMapping;
 import org.springframework.messaging.simp.broker.BrokerAvailabilityEvent;
 import org.springframework.messaging.simp.config.ChannelRegistration;
 import org.springframework.messaging.simp.config.MessageBrokerRegistry;
-import org.springframework.messaging.support.ChannelInterceptorAdapter;
+import org.springframework.messaging.support.ChannelInterceptor;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.stereotype.Controller;
 import org.springframework.web.socket.WebSocketHandler;
+import org.springframework.web.socket.config.annotation.EnableWebSocketMessageBroker;
 import org.springframework.web.socket.config.annotation.StompEndpointRegistry;
-import org.springframework.web.socket.config.annotation.WebSocketMessageBrokerConfigurationSupport;
+import org.springframework.web.socket.config.annotation.WebSocketMessageBrokerConfigurer;
 import org.springframework.web.socket.server.support.DefaultHandshakeHandler;
 
-@Configuration
-public class Notifier extends WebSocketMessageBrokerConfigurationSupport {
-    static final String DESTINATION = System.getProperty("destination");
+@SpringBootApplication
+@EnableWebSocketMessageBroker
+public class Notifier implements WebSocketMessageBrokerConfigurer {
+    @Value("${relay}")
+    int relay;
 
-    public static void main(String[] arguments) throws Exception {
-        Application.serve(Notifier.class, Handlers.class);
+    @Value("${destination}")
+    String destination;
+
+    // Spring builds the template from this configuration, so it does not exist yet.
+    @Autowired
+    ObjectProvider<SimpMessagingTemplate> template;
+
+    public static void main(String[] arguments) {
+        SpringApplication.run(Notifier.class, arguments);
     }
 
     @Override
-    protected void configureMessageBroker(MessageBrokerRegistry registry) {
+    public void configureMessageBroker(MessageBrokerRegistry registry) {
         registry.setApplicationDestinationPrefixes("/app");
         registry.enableStompBrokerRelay("/exchange", "/topic", "/queue")
-            .setRelayHost("127.0.0.1").setRelayPort(Integer.getInteger("relay"))
+            .setRelayHost("127.0.0.1").setRelayPort(relay)
             .setSystemLogin("app").setSystemPasscode("app-secret")
             .setClientLogin("web").setClientPasscode("web-secret")
             .setVirtualHost("/");
     }
 
     @Override
-    protected void registerStompEndpoints(StompEndpointRegistry registry) {
+    public void registerStompEndpoints(StompEndpointRegistry registry) {
         registry.addEndpoint("/ws").setHandshakeHandler(new Login());
     }
 
+    // A new ThreadPoolTaskExecutor has one thread, which keeps the frames of a visitor in order.
     @Override
-    protected void configureClientInboundChannel(ChannelRegistration channel) {
-        // One thread keeps the frames of a visitor in order.
-        channel.interceptors(new AccessControl(), new Notifications()).taskExecutor().corePoolSize(1);
+    public void configureClientInboundChannel(ChannelRegistration channel) {
+        channel.interceptors(new AccessControl(), new Notifications()).executor(new ThreadPoolTaskExecutor());
+    }
+
+    @Override
+    public void configureClientOutboundChannel(ChannelRegistration channel) {
+        channel.executor(new ThreadPoolTaskExecutor());
     }
 
     /** Makes each visitor a new user. */
@@ -66,15 +89,16 @@ public class Notifier extends WebSocketMessageBrokerConfigurationSupport {
     }
 
     /** Restricts SUBSCRIBE. The broker cannot, because all visitors share one login there. */
-    static class AccessControl extends ChannelInterceptorAdapter {
-        static final List<String> DESTINATIONS = Arrays.asList("/user" + DESTINATION, "/topic/news", "/app/outage");
+    class AccessControl implements ChannelInterceptor {
         // The relay forwards every header, and others can select or configure the subscription's queue.
-        static final List<String> HEADERS = Arrays.asList("id", "destination", "ack", "receipt");
+        static final List<String> HEADERS = List.of("id", "destination", "ack", "receipt");
+        // Unlike List.of, this list can be asked for null, the destination of a CONNECT.
+        final List<String> destinations = Arrays.asList("/user" + destination, "/topic/news", "/app/outage");
 
         @Override
         public Message<?> preSend(Message<?> message, MessageChannel channel) {
             SimpMessageHeaderAccessor frame = SimpMessageHeaderAccessor.wrap(message);
-            boolean isAllowed = DESTINATIONS.contains(frame.getDestination())
+            boolean isAllowed = destinations.contains(frame.getDestination())
                 && HEADERS.containsAll(frame.toNativeHeaderMap().keySet());
             if (frame.getMessageType() == SimpMessageType.SUBSCRIBE && !isAllowed) {
                 throw new SecurityException("Access is denied");
@@ -87,7 +111,7 @@ public class Notifier extends WebSocketMessageBrokerConfigurationSupport {
      * Answers each SEND with a notification through the system session. Unlike a controller, it hides the SEND
      * from the relay, which would sometimes refuse it because that notification has just caused an outage.
      */
-    class Notifications extends ChannelInterceptorAdapter {
+    class Notifications implements ChannelInterceptor {
         @Override
         public Message<?> preSend(Message<?> message, MessageChannel channel) {
             SimpMessageHeaderAccessor frame = SimpMessageHeaderAccessor.wrap(message);
@@ -95,7 +119,7 @@ public class Notifier extends WebSocketMessageBrokerConfigurationSupport {
                 return message;
             }
             String user = frame.getUser().getName();
-            brokerMessagingTemplate().convertAndSendToUser(user, DESTINATION, message.getPayload());
+            template.getObject().convertAndSendToUser(user, destination, message.getPayload());
             return null;
         }
     }

@@ -1,11 +1,13 @@
-// A Spring STOMP application on an embedded Tomcat, at /ws and (with SockJS) at /sockjs.
+// A Spring Boot application with STOMP at /ws and (with SockJS) at /sockjs.
 //
-// System properties: `port`, and `relay`, the STOMP port of a broker that replaces the simple broker.
+// Property: `relay`, the STOMP port of a broker that replaces the simple broker.
+
+package application;
 
 import java.util.Arrays;
-import org.apache.catalina.startup.Tomcat;
-import org.apache.tomcat.websocket.server.WsSci;
-import org.springframework.context.annotation.Configuration;
+import org.springframework.beans.factory.annotation.Value;
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.event.EventListener;
 import org.springframework.messaging.Message;
 import org.springframework.messaging.MessageChannel;
@@ -17,35 +19,21 @@ import org.springframework.messaging.simp.annotation.SubscribeMapping;
 import org.springframework.messaging.simp.broker.BrokerAvailabilityEvent;
 import org.springframework.messaging.simp.config.ChannelRegistration;
 import org.springframework.messaging.simp.config.MessageBrokerRegistry;
-import org.springframework.messaging.support.ChannelInterceptorAdapter;
+import org.springframework.messaging.support.ChannelInterceptor;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.stereotype.Controller;
-import org.springframework.web.context.support.AnnotationConfigWebApplicationContext;
-import org.springframework.web.servlet.DispatcherServlet;
+import org.springframework.web.socket.config.annotation.EnableWebSocketMessageBroker;
 import org.springframework.web.socket.config.annotation.StompEndpointRegistry;
-import org.springframework.web.socket.config.annotation.WebSocketMessageBrokerConfigurationSupport;
+import org.springframework.web.socket.config.annotation.WebSocketMessageBrokerConfigurer;
 
-@Configuration
-public class Application extends WebSocketMessageBrokerConfigurationSupport {
-    public static void main(String[] arguments) throws Exception {
-        serve(Application.class, Handlers.class);
-    }
+@SpringBootApplication
+@EnableWebSocketMessageBroker
+public class Application implements WebSocketMessageBrokerConfigurer {
+    @Value("${relay:#{null}}")
+    Integer relay;
 
-    static void serve(Class<?>... components) throws Exception {
-        AnnotationConfigWebApplicationContext beans = new AnnotationConfigWebApplicationContext();
-        beans.register(components);
-
-        Tomcat tomcat = new Tomcat();
-        tomcat.setBaseDir(System.getProperty("java.io.tmpdir"));
-        tomcat.getConnector().setPort(Integer.getInteger("port"));
-        tomcat.getConnector().setProperty("address", "127.0.0.1");
-        tomcat.addContext("", null).addServletContainerInitializer(new WsSci(), null);
-        org.apache.catalina.Wrapper servlet = tomcat.addServlet("", "app", new DispatcherServlet(beans));
-        servlet.addMapping("/");
-        servlet.setAsyncSupported(true);
-        servlet.setLoadOnStartup(0);
-        tomcat.start();
-        System.out.println("server started");
-        tomcat.getServer().await();
+    public static void main(String[] arguments) {
+        SpringApplication.run(Application.class, arguments);
     }
 
     @EventListener
@@ -54,16 +42,15 @@ public class Application extends WebSocketMessageBrokerConfigurationSupport {
     }
 
     @Override
-    protected void registerStompEndpoints(StompEndpointRegistry registry) {
+    public void registerStompEndpoints(StompEndpointRegistry registry) {
         registry.addEndpoint("/ws");
         registry.addEndpoint("/sockjs").withSockJS();
     }
 
     @Override
-    protected void configureMessageBroker(MessageBrokerRegistry registry) {
+    public void configureMessageBroker(MessageBrokerRegistry registry) {
         // A client must not mistake the last two for /topic and /user.
         registry.setApplicationDestinationPrefixes("/app", "/topics", "/users");
-        Integer relay = Integer.getInteger("relay");
         if (relay == null) {
             registry.enableSimpleBroker("/queue/", "/topic/", "/news/");
         } else {
@@ -72,19 +59,19 @@ public class Application extends WebSocketMessageBrokerConfigurationSupport {
     }
 
     // Spring's default thread pools reorder the frames of a session, so that a SEND can overtake a
-    // SUBSCRIBE. One thread for each direction keeps the order, and the results repeatable.
+    // SUBSCRIBE. A new ThreadPoolTaskExecutor has one thread, which keeps the order.
     @Override
-    protected void configureClientInboundChannel(ChannelRegistration channel) {
-        channel.interceptors(new AccessControl()).taskExecutor().corePoolSize(1);
+    public void configureClientInboundChannel(ChannelRegistration channel) {
+        channel.interceptors(new AccessControl()).executor(new ThreadPoolTaskExecutor());
     }
 
     @Override
-    protected void configureClientOutboundChannel(ChannelRegistration channel) {
-        channel.taskExecutor().corePoolSize(1);
+    public void configureClientOutboundChannel(ChannelRegistration channel) {
+        channel.executor(new ThreadPoolTaskExecutor());
     }
 
     /** Refuses a frame by throwing from an interceptor, as Spring Security does. */
-    static class AccessControl extends ChannelInterceptorAdapter {
+    static class AccessControl implements ChannelInterceptor {
         @Override
         public Message<?> preSend(Message<?> message, MessageChannel channel) {
             String destination = SimpMessageHeaderAccessor.getDestination(message.getHeaders());
