@@ -165,6 +165,12 @@ impl Peer {
         self.is_websocket && self.endpoint().closes_websocket_silently
     }
 
+    /// Returns whether this refusal can arrive before the receipts of earlier frames. Spring's
+    /// interceptors refuse a frame at once, whereas the receipts come from the broker of its relay.
+    pub(crate) fn can_overtake_receipts(&self, refusal: &Frame) -> bool {
+        self.endpoint().is_relay || errors::message_starts_with(refusal, errors::SPRING_REFUSAL)
+    }
+
     /// Returns whether the reason of a WebSocket's normal Close message means that the server's
     /// handler of the session has crashed, which a request can cause.
     pub(crate) fn is_crash(&self, close_text: &str) -> bool {

@@ -40,6 +40,8 @@ pub(super) struct Ending<'a> {
     pub(super) has_other_frames: bool,
     /// Whether the broker has ever confirmed a SUBSCRIBE.
     pub(super) confirms_subscribe: bool,
+    /// Whether a restored subscription is pending, and another frame is unconfirmed too, even a later one.
+    pub(super) has_resubscribe_among_others: bool,
     pub(super) resend: Resend,
 }
 
@@ -62,6 +64,9 @@ enum Cause {
     Probably(usize),
     /// The server refused something, and it can be any of the requests.
     AnyRequest,
+    /// Like `AnyRequest`, but the next session can tell them apart, because the restored
+    /// subscriptions among them then wait for their turns.
+    ResubscribeOrOther,
     /// The ERROR may not be a refusal at all.
     Unclear,
 }
@@ -86,6 +91,7 @@ pub(super) fn decide(requests: &[Pending<'_>], ending: Ending<'_>) -> Vec<Reques
             (RequestKind::Send, _) if ending.resend == Resend::Never => RequestOutcome::Unknown,
             (RequestKind::Send, Cause::Probably(_) | Cause::AnyRequest) => RequestOutcome::Unknown,
             (_, Cause::Probably(_) | Cause::AnyRequest | Cause::Unclear) => retry_up_to(1),
+            (_, Cause::ResubscribeOrOther) => retry_up_to(MAX_SUSPICIONS - 1),
             (RequestKind::Send, _) if index == 0 => retry_up_to(MAX_SUSPICIONS - 1),
             _ => RequestOutcome::Retry,
         }
@@ -135,6 +141,9 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
             only(&|request| request.kind == RequestKind::Subscribe && request.suspicions > 0);
         return if repeated == Some(0) { Cause::Probably(0) } else { Cause::Unclear };
     }
+    if ending.has_resubscribe_among_others && ending.peer.can_overtake_receipts(error) {
+        return Cause::ResubscribeOrOther;
+    }
     if ending.has_other_frames {
         return Cause::AnyRequest;
     }
@@ -142,6 +151,7 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
         return Cause::Certainly(index);
     }
     // A broker answers SUBSCRIBE before it reads the next frame, whereas the receipt of a SEND can be late.
+    // Spring does not, but without this guess, new `subscribe` calls after a refused one would fail too.
     let is_subscribe = |request: &Pending<'_>| {
         request.kind == RequestKind::Subscribe && request.sent == Sent::Written
     };
@@ -160,6 +170,9 @@ mod tests {
 
     use super::RequestOutcome::{Rejected, Retry, RetryAsSuspect as Suspect, Unknown};
     use super::*;
+
+    const SPRING: &str =
+        "Failed to send message to ExecutorSubscribableChannel[clientInboundChannel]";
 
     /// Each case lists the requests, how the session ended, the ERROR's body and the outcomes.
     ///
@@ -193,6 +206,14 @@ mod tests {
         ("sub:a sub:b send:c", "confirms resend", Some("no"), &[Rejected, Retry, Retry]),
         ("sub:a sub:b!", "", Some("no"), &[Suspect, Unknown]),
         ("sub:a", "others confirms", Some("no"), &[Suspect]),
+        // Spring's refusal can overtake the receipt of a restored subscription.
+        ("sub:a sub:b", "confirms restored", Some(SPRING), &[Suspect, Suspect]),
+        ("sub:a send:b send:c-", "confirms restored", Some(SPRING), &[Suspect, Unknown, Retry]),
+        ("send:a! sub:b", "restored resend", Some(SPRING), &[Suspect, Suspect]),
+        ("sub:a sub:b!!!!!!!!!", "restored", Some(SPRING), &[Suspect, Unknown]),
+        ("sub:a sub:b", "confirms restored names-b", Some(SPRING), &[Retry, Rejected]),
+        ("sub:a sub:b", "confirms", Some(SPRING), &[Rejected, Retry]),
+        ("sub:a sub:b", "confirms restored", Some("no"), &[Rejected, Retry]),
         // An identified server needs evidence.
         ("send:a", "identified", Some("no"), &[Unknown]),
         ("send:a send:b!", "identified resend", Some("no"), &[Suspect, Unknown]),
@@ -225,6 +246,7 @@ mod tests {
             let has = |word| circumstances.contains(word);
             let error = body.map(|body| {
                 let error = Frame::builder(Command::Error).body(body);
+                let error = if body == SPRING { error.header("message", body) } else { error };
                 let error = if has("names-b") { error.header("receipt-id", "b") } else { error };
                 error.build()
             });
@@ -237,6 +259,7 @@ mod tests {
                 error: error.as_ref(),
                 has_other_frames: has("others"),
                 confirms_subscribe: has("confirms"),
+                has_resubscribe_among_others: has("restored"),
                 resend: if has("resend") { Resend::AtLeastOnce } else { Resend::Never },
             };
             let pending: Vec<_> = requests.split(' ').map(pending).collect();

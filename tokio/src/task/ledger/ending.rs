@@ -10,6 +10,7 @@ use crate::error::CallError;
 use crate::profile::{Peer, is_never_denied};
 use crate::task::call::{Call, Key, Operation};
 use crate::task::outcome::{Ending, Pending, RequestKind, RequestOutcome, decide};
+use crate::task::replies::REPLY_QUEUE;
 use crate::task::sorted_queue::SortedQueue;
 use crate::task::transactions::{Transactions, parse_receipt};
 
@@ -119,9 +120,13 @@ impl Ledger {
         let named = error.and_then(|error| error.header("receipt-id")).unwrap_or_default();
         let mut keys = Vec::new();
         let mut requests = Vec::new();
+        let mut has_resubscribe = false;
         for (receipt, &key) in self.pending.iter() {
             let Some(entry) = expected(self.entries.get(key)) else { continue };
             let sent = sent(receipt);
+            // The reply queue takes no turns, because the next request subscribes to it again.
+            has_resubscribe |=
+                sent != Sent::NotWritten && entry.call.is_resubscribe() && key != REPLY_QUEUE;
             let suspicions = entry.suspicions;
             let mut add = |kind, destination, receipt| {
                 keys.push(key);
@@ -153,7 +158,7 @@ impl Ledger {
             }
         }
         // A broker answers SUBSCRIBE before it reads the next frame, so later frames cannot have
-        // caused the ERROR.
+        // caused the ERROR. For Spring, `has_resubscribe_among_others` takes precedence.
         let oldest = keys.first().and_then(|key| self.entries.get(*key));
         let untracked = match oldest {
             Some(Entry { call, frame: Some(frame), .. })
@@ -163,11 +168,14 @@ impl Ledger {
             }
             _ => self.marks.untracked,
         };
+        let written = requests.iter().filter(|request| request.sent != Sent::NotWritten).count();
+        let has_others = written > 1 || self.marks.untracked > self.marks.confirmed;
         let ending = Ending {
             error,
             peer,
             has_other_frames: untracked > self.marks.confirmed,
             confirms_subscribe: self.confirms_subscribe,
+            has_resubscribe_among_others: has_resubscribe && has_others,
             resend: self.resend,
         };
         let mut outcomes = BTreeMap::new();
