@@ -2,7 +2,9 @@
 
 use alloc::sync::Arc;
 use core::mem;
+use core::pin::Pin;
 use core::task::{Context, Poll, ready};
+use core::time::Duration;
 use std::io::{self, ErrorKind};
 
 use bytes::BytesMut;
@@ -11,6 +13,7 @@ use stomp_proto::codec::Limits;
 use stomp_proto::driver::{Received, Transport};
 use stomp_proto::{FramePiece, Outbox};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
@@ -31,6 +34,9 @@ const FRAGMENT_LEN: usize = 256 << 10;
 const WRITE_BUFFER_LEN: usize = 2 << 20;
 /// The traffic, in bytes, after which tungstenite's buffers may have grown enough to be replaced.
 const RELEASE_AFTER: usize = 64 << 10;
+/// How long the client may take to send its Close after our last frame. The JDK answers a Close by
+/// itself, and if that comes first, Krossbow reports "Output closed" instead of that frame.
+const CLOSE_DELAY: Duration = Duration::from_millis(100);
 
 pub(crate) struct WebSocket {
     socket: WebSocketStream<Tracked>,
@@ -44,6 +50,7 @@ pub(crate) struct WebSocket {
     input: Input,
     /// A fault that has yet to be reported to the client.
     fault: Option<Fault>,
+    close_delay: Option<Pin<Box<Sleep>>>,
     has_sent_close: bool,
     /// Whether a write has failed because of the peer's Close. The link flushes nothing after that.
     has_refused_write: bool,
@@ -92,6 +99,7 @@ impl WebSocket {
             rest: None,
             input: Input::Open,
             fault: None,
+            close_delay: None,
             has_sent_close: false,
             has_refused_write: false,
             closing: None,
@@ -296,6 +304,10 @@ impl Transport for WebSocket {
     }
 
     fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.input == Input::Open {
+            let delay = self.close_delay.get_or_insert_with(|| Box::pin(sleep(CLOSE_DELAY)));
+            ready!(delay.as_mut().poll(context));
+        }
         let needs_close = !self.has_sent_close && self.input != Input::Closed;
         self.has_sent_close = true;
         if needs_close {
