@@ -83,8 +83,8 @@ pub enum Answer {
     Negotiated(Version),
     /// The server chose no subprotocol, so CONNECT negotiates the version.
     None,
-    /// The server chose a subprotocol although none was offered, as ActiveMQ does. The version is `None` if
-    /// the subprotocol is not STOMP.
+    /// The server chose a subprotocol although none was offered, as ActiveMQ 5 does. The version is `None`
+    /// if the subprotocol is not STOMP.
     Unsolicited(Option<Version>),
     /// The server chose a version that was not offered.
     NotOffered(Version),
