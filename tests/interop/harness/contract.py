@@ -23,6 +23,11 @@ CARGO_TEST = ("cargo", "test", "--locked", "--workspace", "--manifest-path", str
 SUITE = (*CARGO_TEST, "--test", "contract", "--", "--include-ignored")
 TIMEOUT = 900
 KILL_REQUEST = "kill the broker"
+# Single tests read these variables, and fail without them.
+AUXILIARY = (
+    "SSL_CERT_FILE", "STOMP_ARTEMIS_JMS", "STOMP_ARTEMIS_MULTICAST", "STOMP_RABBITMQCTL", "STOMP_SPRING_UNSAFE_ORDER"
+)
+LONG_WAITS = ("keeps_session", "minute_of_retries")
 
 
 def stomp_url(port: int) -> str:
@@ -38,13 +43,16 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
     """Starts Spring and Artemis. Yields the environment variables that name all servers."""
     with (
         artemis(folder, ports) as acceptors,
-        spring(folder, ports.take()) as simple,
+        # Boot then supplies an executor, which must not replace those that keep the order.
+        spring(folder, ports.take(), **{"spring.task.execution.mode": "force"}) as simple,
+        spring(folder, ports.take(), **{"unsafe-order": "true"}) as unsafe_order,
         spring(folder, ports.take(), relay=rabbit.tcp) as relay,
     ):
         urls = {
             "SSL_CERT_FILE": str(rabbit.certificates.authority),
             "STOMP_ACTIVEMQ": stomp_url(classic.tcp),
             "STOMP_ARTEMIS": stomp_url(acceptors.prefixed),
+            "STOMP_ARTEMIS_JMS": stomp_url(acceptors.jms),
             "STOMP_ARTEMIS_MULTICAST": stomp_url(acceptors.stock),
             "STOMP_ARTEMIS_WS": websocket_url(acceptors.prefixed),
             "STOMP_GATEWAY": stomp_url(broker),
@@ -54,6 +62,7 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
             "STOMP_RABBITMQ_WS": websocket_url(rabbit.ws),
             "STOMP_SPRING": simple,
             "STOMP_SPRING_RELAY": relay,
+            "STOMP_SPRING_UNSAFE_ORDER": unsafe_order,
         }
         if classic.ws:
             urls["STOMP_ACTIVEMQ_WS"] = websocket_url(classic.ws)
@@ -62,10 +71,10 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
     """Runs the contract suite, and returns its table, lists and notes."""
-    out = _run_suite(urls, "--skip", "cluster::", "--skip", "crashes::", "--skip", "quiet::", "--skip", "keeps_session")
+    out = _run_suite(urls, *(f"--skip={name}" for name in ("cluster::", "crashes::", "quiet::", *LONG_WAITS)))
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
-        out += _run_suite(urls, "keeps_session")
+        out += _run_suite(urls, *LONG_WAITS)
     table = re.search(r"^\| guarantee .*?\n\nNotes:\n\n.*?(?=\n\n)", out, re.DOTALL | re.MULTILINE)
     if not table:
         raise ProcessError("the contract suite printed no table")
@@ -73,7 +82,7 @@ def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
         # The suite silently leaves out a server whose variable it does not know.
         parts = urllib.parse.urlsplit(url)
         count = out.count(f" at {parts.scheme}://127.0.0.1:{parts.port}: ")
-        if not count and variable not in ("SSL_CERT_FILE", "STOMP_ARTEMIS_MULTICAST", "STOMP_RABBITMQCTL"):
+        if not count and variable not in AUXILIARY:
             raise ProcessError(f"the contract suite did not use {variable}")
         if count:
             print(f"ok    contract suite  {variable}  {count} checks", flush=True)

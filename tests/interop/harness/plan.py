@@ -12,6 +12,7 @@ from harness import contract, place, probe
 from harness.check import FEATURES, OWN_FEATURES, Subject, play
 from harness.cluster import check_cluster
 from harness.commands import check_commands
+from harness.full_disk import check_full_disk
 from harness.ports import Ports
 from harness.process import allow_many_files, ensure_servers_run, output_of
 from harness.quiet import check_quiet
@@ -37,7 +38,7 @@ TIMEOUT = 60
 PLAYERS = 3
 
 # What a run checks in addition to the clients.
-QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes")
+QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes", "full-disk")
 PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
@@ -128,6 +129,8 @@ class Run:
                     self.guarantees = contract.check_guarantees(urls, self.is_quick)
                 if self._includes("recipes"):
                     contract.check_recipes(urls)
+            if self._includes("full-disk"):
+                check_full_disk(folder, ports)
             if self._includes("relay"):
                 check_relay(folder, ports, rabbit)
             if self._includes("chat"):

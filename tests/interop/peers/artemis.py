@@ -21,6 +21,8 @@ class Artemis:
     stock: int
     # With `anycastPrefix=/queue/` and `multicastPrefix=/topic/`.
     prefixed: int
+    # Also with the schemes of JMS as prefixes.
+    jms: int
 
 
 def install_artemis() -> None:
@@ -28,21 +30,23 @@ def install_artemis() -> None:
 
 
 @contextmanager
-def artemis(folder: Path, ports: Ports) -> Iterator[Artemis]:
-    """Starts a broker with its data in `folder`."""
-    stock, prefixed = ports.take(), ports.take()
+def artemis(folder: Path, ports: Ports, max_disk_usage: int = 100) -> Iterator[Artemis]:
+    """Starts a broker with its data in `folder`. With the same ports again, it finds that data."""
+    stock, prefixed, jms = ports.take(), ports.take(), ports.take()
     base = folder / f"artemis-{stock}"
-    base.mkdir()
+    base.mkdir(exist_ok=True)
     log = base / "out.log"
     properties = {
         "artemis.instance": base,
         "java.io.tmpdir": base,
+        "max.disk.usage": max_disk_usage,
         "org.slf4j.simpleLogger.log.org.apache.activemq.audit": "off",
         "port.stock": stock,
         "port.prefixed": prefixed,
+        "port.jms": jms,
     }
     # The contract suite's backlogs do not fit into a smaller heap.
     command = [*JARS.java("1g"), *(f"-D{name}={value}" for name, value in properties.items())]
     command += ["Artemis", (SOURCES / "broker.xml").as_uri()]
     with running(command, log, lambda: "server started" in log.read_text(errors="replace"), timeout=180):
-        yield Artemis(stock, prefixed)
+        yield Artemis(stock, prefixed, jms)

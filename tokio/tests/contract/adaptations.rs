@@ -8,6 +8,7 @@ use stomp_tokio::AckMode::{Client as Cumulative, ClientIndividual};
 use stomp_tokio::{Error, HeartBeat};
 use tokio::time::sleep;
 
+use crate::artemis;
 use crate::fixture::{
     Fixture, QUIET, Verdict, ensure, ensure_no_message, ensure_one_session, fill,
 };
@@ -18,7 +19,7 @@ pub(crate) async fn binary_body_needs_no_type(f: &Fixture) -> Verdict {
     let client = f.client().await;
     let mut messages = client.subscribe(&f.queue).await.unwrap();
     let body = &[0x89, b'P', 0xff, 0, 1][..];
-    client.send(&f.queue).body(body).await.unwrap();
+    f.confirm(client.send(&f.queue).body(body)).await?;
     let message = f.next(&mut messages).await?;
     ensure(message.body() == body, "the body changed", message)?;
     f.disconnect_and_expect(&client, []).await?;
@@ -83,8 +84,14 @@ pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {
     transaction.ack(&job).await.unwrap();
     // The refusal arrives only after COMMIT is written, as it does over a slow network.
     f.network.set(Condition::RepliesStall);
+    let mut forbidden = f.server.forbidden();
+    if f.server == Server::Artemis {
+        // It reads on after this refusal, but only while it is writing a message to its journal.
+        forbidden = "/queue/denied-address";
+        client.send(&f.results).header("persistent", "true").no_receipt().await.unwrap();
+    }
     // ActiveMQ accepts every destination, but refuses this header.
-    transaction.send(f.server.forbidden()).header("amq-msg-type", "none").await.unwrap();
+    transaction.send(forbidden).header("amq-msg-type", "none").await.unwrap();
     let (result, ()) = tokio::join!(transaction.commit(), async {
         sleep(QUIET).await;
         f.network.set(Condition::Up);
@@ -101,6 +108,11 @@ pub(crate) async fn many_transactions_keep_session(f: &Fixture) -> Verdict {
         transaction.send(&f.results).body(job.body().clone()).await.unwrap();
         transaction.ack(&job).await.unwrap();
         transaction.commit().await.map_err(|error| error.to_string())?;
+    }
+    if f.server == Server::Artemis {
+        // Artemis has one for the connection, and keeps one for each transaction id.
+        let sessions = artemis::server_sessions(f, &client).await?;
+        ensure(sessions == 2, "the transactions did not share an id", sessions)?;
     }
     f.disconnect_and_expect(&client, [120]).await?;
     f.audit(&f.results).await.holds(0..120).await?;

@@ -9,7 +9,7 @@ use crate::fixture::{
 };
 use crate::reconnecting::queue_of_type;
 use crate::runner::run_only;
-use crate::server::Server::RabbitMq;
+use crate::server::Server::{Artemis, RabbitMq};
 
 /// Subscribes, and waits until the client has buffered `count` messages.
 pub(crate) async fn subscribe_and_buffer(client: &Client, queue: &str, count: u16) -> Subscription {
@@ -140,6 +140,15 @@ pub(crate) async fn reused_id_gets_no_old_message(f: &Fixture) -> Verdict {
         f.next(&mut old).await?;
         drop(old);
         ensure_no_message(&mut subscribe(&f.results).await.unwrap()).await?;
+    }
+    if f.server == Artemis {
+        // In `auto` mode, it usually delivers even after the receipt of UNSUBSCRIBE.
+        for round in 0..3 {
+            let queue = format!("{}-{round}", f.queue);
+            fill(&client, &queue, 0..count).await;
+            drop(client.subscribe(queue).id("jobs").await.unwrap());
+            ensure_no_message(&mut subscribe(&f.results).await.unwrap()).await?;
+        }
     }
 
     let mut old = subscribe(&f.queue).prefetch(prefetch).await.unwrap();

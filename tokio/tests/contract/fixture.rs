@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use futures_util::future::join_all;
 use stomp_proto::Limits;
-use stomp_tokio::{AckMode, Client, Config, Message, Receipt, State, Subscription};
+use stomp_tokio::{AckMode, Client, Config, Message, Receipt, Send, State, Subscription};
 use tokio::time::timeout;
 
 use crate::network::{Condition, Network, Upstream};
@@ -110,6 +110,12 @@ impl Fixture {
     pub(crate) async fn cut(&self, client: &Client) {
         self.go_offline(client).await;
         self.go_online(client).await;
+    }
+
+    /// Sends a message that a server may ignore or refuse.
+    pub(crate) async fn confirm(&self, send: Send<'_>) -> Verdict {
+        let result = timeout(self.timeout, send).await;
+        ensure(result == Ok(Ok(())), "a send was not confirmed", result)
     }
 
     pub(crate) async fn next(&self, subscription: &mut Subscription) -> Verdict<Message> {

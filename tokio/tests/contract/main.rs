@@ -9,6 +9,7 @@
 
 mod fixture;
 mod network;
+mod raw;
 mod runner;
 mod server;
 
@@ -27,6 +28,8 @@ mod table;
 mod transactions;
 
 // Tests for particular servers.
+mod activemq_websocket;
+mod artemis;
 mod blocking;
 mod bursts;
 mod cluster;
@@ -38,6 +41,8 @@ mod odd_frames;
 mod pitfalls;
 mod quiet;
 mod spring_binary;
+mod spring_heart_beats;
+mod spring_refusals;
 mod spring_slow_reader;
 mod test_broker;
 mod topics;

@@ -53,7 +53,7 @@ pub(crate) async fn content_is_unchanged(f: &Fixture) -> Verdict {
     ] {
         let send =
             client.send(&f.queue).header("content-type", content_type).header("x-note", value);
-        send.content_length(length).body(body.clone()).await.unwrap();
+        f.confirm(send.content_length(length).body(body.clone())).await?;
         let message = f.next(&mut messages).await?;
         ensure(message.body() == &body, "the body changed", &message)?;
         let note = message.header("x-note");

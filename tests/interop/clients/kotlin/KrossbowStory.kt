@@ -14,6 +14,7 @@ import kotlinx.coroutines.withTimeout
 import kotlinx.io.bytestring.ByteString
 import kotlinx.io.bytestring.encodeToByteString
 import org.hildan.krossbow.stomp.StompClient
+import org.hildan.krossbow.stomp.StompErrorFrameReceived
 import org.hildan.krossbow.stomp.StompSession
 import org.hildan.krossbow.stomp.config.HeartBeat
 import org.hildan.krossbow.stomp.frame.FrameBody
@@ -28,6 +29,7 @@ import org.hildan.krossbow.websocket.WebSocketClient
 import org.hildan.krossbow.websocket.WebSocketFrame
 import org.hildan.krossbow.websocket.builtin.builtIn
 
+val URL = "ws://127.0.0.1:${System.getenv("STOMP_PORT")}/ws"
 val QUEUE: String = System.getenv("STOMP_QUEUE")
 val TIMEOUT = 30.seconds
 val BEAT = 2.seconds
@@ -77,7 +79,7 @@ class Story(val session: StompSession, val messages: ReceiveChannel<StompFrame.M
         try {
             session.disconnect()
         } catch (error: IOException) {
-            // After the RECEIPT, the JDK can answer the server's Close before Krossbow sends its own.
+            // On a busy machine, the broker's Close can still come first. See `checkRefusals`.
             equal(error.message, "Output closed")
         }
         check(Frames.received.any { frame -> frame is StompFrame.Receipt })
@@ -108,6 +110,18 @@ fun equal(found: Any?, expected: Any?): Unit = check(found == expected) { "$foun
 
 fun ok(vararg features: String): Unit = features.forEach { feature -> println("ok $feature") }
 
+/**
+ * If the broker's Close follows its ERROR at once, the JDK answers it, and Krossbow reports "Output closed" instead of
+ * the ERROR in about half of the sessions. A busy machine can still cause that now and then.
+ */
+suspend fun checkRefusals() {
+    val client = StompClient(WebSocketClient.builtIn()) { connectionTimeout = TIMEOUT }
+    val invalid = mapOf("accept-version" to "9.9")
+    val errors = List(50) { runCatching { client.connect(URL, customStompConnectHeaders = invalid) }.exceptionOrNull() }
+    val hidden = errors.filter { error -> error?.cause !is StompErrorFrameReceived }
+    check(hidden.size < 10) { "${hidden.size} of 50 refusals were hidden: ${hidden.first()?.cause}" }
+}
+
 suspend fun connect(): Story {
     val client = StompClient(WebSocketClient.builtIn()) {
         autoReceipt = true
@@ -116,8 +130,7 @@ suspend fun connect(): Story {
         heartBeat = HeartBeat(BEAT, BEAT)
         instrumentation = Frames
     }
-    val url = "ws://127.0.0.1:${System.getenv("STOMP_PORT")}/ws"
-    val session = client.connect(url, login = "guest", passcode = "guest", host = "/")
+    val session = client.connect(URL, login = "guest", passcode = "guest", host = "/")
     val agreed = (Frames.received.first() as StompFrame.Connected).headers
     equal(agreed.version, System.getenv("STOMP_VERSION"))
     equal(agreed.heartBeat, HeartBeat(BEAT, BEAT))
@@ -132,7 +145,10 @@ fun main() {
     println("peer Krossbow " + jar.substringAfterLast('-').removeSuffix(".jar"))
     // The client's threads would keep the process alive.
     try {
-        runBlocking { connect().play() }
+        runBlocking {
+            connect().play()
+            checkRefusals()
+        }
         exitProcess(0)
     } catch (error: Exception) {
         error.printStackTrace()

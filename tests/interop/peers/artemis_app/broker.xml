@@ -9,13 +9,15 @@
     <journal-pool-files>10</journal-pool-files>
     <!-- `artemis create` measures the disk to choose this. -->
     <journal-buffer-timeout>500000</journal-buffer-timeout>
-    <!-- At the usual 90, a disk that is almost full would fail the run. -->
-    <max-disk-usage>100</max-disk-usage>
+    <!-- This is normally 100. At the usual 90, a disk that is almost full would fail the run. -->
+    <max-disk-usage>${max.disk.usage}</max-disk-usage>
 
     <acceptors>
       <acceptor name="stock">tcp://127.0.0.1:${port.stock}?tcpSendBufferSize=1048576;tcpReceiveBufferSize=1048576;protocols=STOMP;useEpoll=true</acceptor>
       <!-- Most tests need /queue/ and /topic/ to mean what they do on the other servers. -->
       <acceptor name="prefixed">tcp://127.0.0.1:${port.prefixed}?tcpSendBufferSize=1048576;tcpReceiveBufferSize=1048576;protocols=STOMP;useEpoll=true;anycastPrefix=/queue/;multicastPrefix=/topic/</acceptor>
+      <!-- The manual's remedy for replies to JMS requesters. -->
+      <acceptor name="jms">tcp://127.0.0.1:${port.jms}?protocols=STOMP;anycastPrefix=/queue/,queue://,temp-queue://;multicastPrefix=/topic/,topic://</acceptor>
     </acceptors>
 
     <security-settings>

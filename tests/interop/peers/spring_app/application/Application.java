@@ -1,6 +1,7 @@
 // A Spring Boot application with STOMP at /ws and (with SockJS) at /sockjs.
 //
-// Property: `relay`, the STOMP port of a broker that replaces the simple broker.
+// Properties: `relay`, the STOMP port of a broker that replaces the simple broker; and `unsafe-order`, which
+// selects a setting that the manual warns against.
 
 package application;
 
@@ -32,6 +33,9 @@ public class Application implements WebSocketMessageBrokerConfigurer {
     @Value("${relay:#{null}}")
     Integer relay;
 
+    @Value("${unsafe-order:false}")
+    boolean hasUnsafeOrder;
+
     public static void main(String[] arguments) {
         SpringApplication.run(Application.class, arguments);
     }
@@ -45,6 +49,8 @@ public class Application implements WebSocketMessageBrokerConfigurer {
     public void registerStompEndpoints(StompEndpointRegistry registry) {
         registry.addEndpoint("/ws");
         registry.addEndpoint("/sockjs").withSockJS();
+        // Do not copy this. With it, a client whose CONNECT was refused can still send.
+        registry.setPreserveReceiveOrder(hasUnsafeOrder);
     }
 
     @Override
@@ -70,12 +76,13 @@ public class Application implements WebSocketMessageBrokerConfigurer {
         channel.executor(new ThreadPoolTaskExecutor());
     }
 
-    /** Refuses a frame by throwing from an interceptor, as Spring Security does. */
+    /** Refuses a frame with `secret` as a header or in its destination, by throwing as Spring Security does. */
     static class AccessControl implements ChannelInterceptor {
         @Override
         public Message<?> preSend(Message<?> message, MessageChannel channel) {
-            String destination = SimpMessageHeaderAccessor.getDestination(message.getHeaders());
-            if (destination != null && destination.contains("secret")) {
+            SimpMessageHeaderAccessor frame = SimpMessageHeaderAccessor.wrap(message);
+            String destination = frame.getDestination();
+            if (frame.containsNativeHeader("secret") || (destination != null && destination.contains("secret"))) {
                 throw new SecurityException("Access is denied");
             }
             return message;

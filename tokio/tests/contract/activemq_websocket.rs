@@ -1,0 +1,52 @@
+//! Bodies that are not UTF-8 on ActiveMQ's WebSocket, and TCP as the remedy.
+
+use stomp_tokio::AckMode::ClientIndividual;
+use stomp_tokio::{Client, Config};
+
+use crate::fixture::{Fixture, Verdict, ensure};
+use crate::runner::{Support, run};
+use crate::server::Server::{self, ActiveMq};
+
+/// ActiveMQ replaces an invalid byte with three others, but keeps `content-length`. So the first
+/// frame becomes invalid, whereas the second has a NUL where it should end.
+const BODIES: [&[u8]; 2] = [b"caf\xe9", b"\xc8\0\0\0"];
+
+fn only_over_tcp(server: Server) -> Support {
+    match server {
+        ActiveMq => Support::NotOverWebSocket("It damages a binary body."),
+        _ => Support::Skip(""),
+    }
+}
+
+async fn tcp_client() -> Client {
+    Config::new(ActiveMq.url().unwrap().parse().unwrap()).connect().await.unwrap()
+}
+
+async fn ensure_first_body(f: &Fixture, reader: &Client, body: &[u8]) -> Verdict {
+    let mut messages = reader.subscribe(&f.queue).ack_mode(ClientIndividual).await.unwrap();
+    let message = f.next(&mut messages).await?;
+    ensure(message.body() == body, "wrong body", message)
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn binary_send_without_a_receipt_is_stored_only_over_tcp() {
+    run(only_over_tcp, async |f| {
+        let client = f.client().await;
+        client.send(&f.queue).body(BODIES[0]).no_receipt().await.unwrap();
+        client.send(&f.queue).body("text").await.unwrap();
+        ensure_first_body(f, &tcp_client().await, BODIES[0]).await
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn binary_message_is_readable_only_over_tcp() {
+    for body in BODIES {
+        run(only_over_tcp, async |f| {
+            tcp_client().await.send(&f.queue).body(body).await.unwrap();
+            let reader = f.config().receipts(false).connect().await.unwrap();
+            ensure_first_body(f, &reader, body).await
+        });
+    }
+}

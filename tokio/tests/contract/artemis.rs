@@ -1,0 +1,139 @@
+//! Checks the pitfalls and the advice for Artemis.
+
+use core::time::Duration;
+
+use stomp_proto::Version;
+use stomp_tokio::AckMode::ClientIndividual;
+use stomp_tokio::{Client, ContentLength, ErrorClass};
+
+use crate::fixture::{Fixture, Verdict, ensure, fill};
+use crate::network::{Network, Upstream};
+use crate::raw::{Answer, RawSession};
+use crate::reconnecting::subscribe_until_reconnect;
+use crate::runner::run_over_tcp;
+use crate::server::Server::Artemis;
+use crate::server::socket_address;
+
+/// An acceptor without prefixes.
+const STOCK: &str = "STOMP_ARTEMIS_MULTICAST";
+/// An acceptor whose prefixes include the schemes of JMS.
+const JMS: &str = "STOMP_ARTEMIS_JMS";
+
+fn acceptor(variable: &str) -> Network {
+    Network::new(Upstream::Tcp(socket_address(&std::env::var(variable).unwrap())))
+}
+
+/// Asks Artemis how many server sessions it keeps for this client's connection.
+pub(crate) async fn server_sessions(f: &Fixture, client: &Client) -> Verdict<usize> {
+    let connected = client.state().connected_frame.unwrap();
+    let connection = connected.header("session").unwrap();
+    let manager = f.direct_client().await;
+    let queue = format!("{}-management", f.queue);
+    let mut replies = manager.subscribe(&queue).await.unwrap();
+    let request = manager
+        .send("activemq.management")
+        .header("_AMQ_ResourceName", "broker")
+        .header("_AMQ_OperationName", "listSessionsAsJSON")
+        .header("reply-to", queue.replace("/queue/", ""));
+    let request = request.body(format!("[\"{connection}\"]")).content_length(ContentLength::Omit);
+    f.confirm(request).await?;
+    let reply = f.next(&mut replies).await?;
+    Ok(String::from_utf8_lossy(reply.body()).matches("sessionID").count())
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS and STOMP_ARTEMIS_MULTICAST"]
+fn without_prefixes_only_an_anycast_queue_keeps_a_message() {
+    let anycast = "\ndestination-type:ANYCAST\nsubscription-type:ANYCAST";
+    for (headers, expected) in [("", "late"), (anycast, "early")] {
+        run_over_tcp(&[Artemis], async |f| {
+            let network = acceptor(STOCK);
+            let mut session = RawSession::connect_through(&network, Version::V1_2).await;
+            let send = format!("SEND\ndestination:{}{headers}", f.queue);
+            assert_eq!(session.request(&send, "early").await, Answer::Receipt);
+            session.confirm(&format!("SUBSCRIBE\nid:s\ndestination:{}{headers}", f.queue)).await;
+            assert_eq!(session.request(&send, "late").await, Answer::Receipt);
+            let first = session.next_body().await;
+            ensure(first == expected, "wrong message", first)
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS"]
+fn queue_of_a_topic_is_safe_to_read_only_with_the_topic_prefix() {
+    for prefix in ["/topic/", "/queue/"] {
+        run_over_tcp(&[Artemis], async |f| {
+            let address = f.queue.replace("/queue/", "");
+            let subscribe =
+                |prefix| format!("SUBSCRIBE\nid:s\ndestination:{prefix}{address}\\c\\c{address}.a");
+            let send = format!("SEND\ndestination:/topic/{address}");
+            let mut owner = RawSession::connect(f, Version::V1_2).await;
+            owner.confirm(&subscribe("/topic/")).await;
+            owner.confirm("UNSUBSCRIBE\nid:s").await;
+            assert_eq!(owner.request(&send, "backlog").await, Answer::Receipt);
+
+            let mut reader = RawSession::connect(f, Version::V1_2).await;
+            reader.confirm(&subscribe(prefix)).await;
+            assert_eq!(reader.next_body().await, "backlog");
+            let mut other = RawSession::connect(f, Version::V1_2).await;
+            let topic = format!("SUBSCRIBE\nid:s\ndestination:/topic/{address}");
+            if prefix == "/queue/" {
+                let answer = other.request(&topic, "").await;
+                return ensure(answer == Answer::Close, "the topic still works", answer);
+            }
+            other.confirm(&topic).await;
+            assert_eq!(owner.request(&send, "news").await, Answer::Receipt);
+            let bodies = [reader.next_body().await, other.next_body().await];
+            ensure(bodies == ["news"; 2], "wrong messages", bodies)
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST and STOMP_ARTEMIS_JMS"]
+fn reply_to_a_jms_name_arrives_only_without_its_scheme_or_with_that_prefix() {
+    for (scheme, kind) in [("queue", "ANYCAST"), ("temp-queue", "ANYCAST"), ("topic", "MULTICAST")]
+    {
+        for (variable, expected) in [(STOCK, "stripped"), (JMS, "unchanged")] {
+            run_over_tcp(&[Artemis], async |f| {
+                let name = f.queue.replace("/queue/", "");
+                let mut requester = RawSession::connect(f, Version::V1_2).await;
+                let subscribe = format!("SUBSCRIBE\nid:s\ndestination:{name}");
+                requester.confirm(&format!("{subscribe}\nsubscription-type:{kind}")).await;
+
+                let network = acceptor(variable);
+                let mut service = RawSession::connect_through(&network, Version::V1_2).await;
+                let replies = [(format!("{scheme}\\c//{name}"), "unchanged"), (name, "stripped")];
+                for (destination, body) in replies {
+                    let send = format!("SEND\ndestination:{destination}");
+                    assert_eq!(service.request(&send, body).await, Answer::Receipt);
+                }
+                let first = requester.next_body().await;
+                ensure(first == expected, &format!("{scheme} on {variable}"), first)
+            });
+        }
+    }
+}
+
+/// `resubscribe_retries_keep_other_jobs` shows that the default timeout makes dead letters.
+#[test]
+#[ignore = "needs STOMP_ARTEMIS, and takes a minute"]
+fn minute_of_retries_keeps_other_jobs() {
+    run_over_tcp(&[Artemis], async |f| {
+        let config = f.config().resubscribe_timeout(Duration::from_secs(60));
+        // The invalid selector stands for a missing permission, which is a temporary refusal.
+        let config = config.classify_errors(|_| Some(ErrorClass::TemporaryRefusal));
+        let client = config.connect().await.unwrap();
+        let mut jobs = client.subscribe(&f.queue).ack_mode(ClientIndividual).await.unwrap();
+        fill(&client, &f.queue, 0..3).await;
+        f.take(&mut jobs, 3).await?;
+        let mut refused = subscribe_until_reconnect(f, &client).await;
+        f.cut(&client).await;
+        assert!(refused.next().await.is_none());
+        ensure(client.state().sessions > 5, "too few retries", client.state())?;
+        // The next session delivers the jobs once more.
+        client.send(&f.results).await.unwrap();
+        f.disconnect_and_expect(&client, 0..3).await
+    });
+}

@@ -1,0 +1,93 @@
+//! Frames that an interceptor of the Spring application refuses.
+
+use futures_util::{SinkExt, StreamExt};
+use stomp_tokio::{Config, SendError, Subscription, SubscriptionStatus};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_tungstenite::client_async;
+
+use crate::fixture::{QUIET, ensure, fill};
+use crate::reconnecting::ensure_all_continue;
+use crate::runner::run_only;
+use crate::server::Server::{Relay, Spring};
+use crate::server::socket_address;
+
+#[test]
+#[ignore = "needs STOMP_SPRING_RELAY"]
+fn refused_send_is_rejected_after_a_round_trip() {
+    run_only(&[Relay], async |f| {
+        let client = f.client().await;
+        fill(&client, &f.queue, 0..1).await;
+        // Spring loses an ERROR only while it is still writing its previous frame.
+        sleep(QUIET).await;
+        let result = client.send(Relay.forbidden()).await;
+        ensure(matches!(result, Err(SendError::Rejected { .. })), "expected Rejected", result)
+    });
+}
+
+/// Each call is written together with the SUBSCRIBE that restores the subscription.
+#[test]
+#[ignore = "needs STOMP_SPRING_RELAY"]
+fn refused_calls_end_no_subscription() {
+    for has_profile in [true, false] {
+        run_only(&[Relay], async |f| {
+            let plain = Config::new(Relay.url().unwrap().parse().unwrap());
+            let config = if has_profile { f.direct_config.clone() } else { plain };
+            let network = f.network.clone();
+            let client = config.connector(move |_| network.clone().open()).connect().await.unwrap();
+            let mut allowed = [(f.queue.clone(), client.subscribe(&f.queue).await.unwrap())];
+            for call in ["subscribe", "send", "no_receipt"] {
+                f.go_offline(&client).await;
+                let sessions = client.state().sessions;
+                let refused = async {
+                    match call {
+                        "subscribe" => assert!(client.subscribe("/topic/secret").await.is_err()),
+                        "send" => assert!(client.send("/topic/secret").await.is_err()),
+                        _ => client.send("/app/secret").no_receipt().await.unwrap(),
+                    }
+                };
+                tokio::join!(refused, f.go_online(&client));
+                client.watch().wait_for(|state| state.sessions > sessions + 1).await.unwrap();
+                while allowed[0].1.end_reason().is_none() && !is_active(&allowed[0].1) {
+                    sleep(QUIET / 10).await;
+                }
+                ensure(is_active(&allowed[0].1), call, allowed[0].1.status())?;
+            }
+            ensure_all_continue(f, &mut allowed).await
+        });
+    }
+}
+
+fn is_active(subscription: &Subscription) -> bool {
+    subscription.status() == SubscriptionStatus::Active
+}
+
+/// The second application calls `setPreserveReceiveOrder(true)`.
+#[test]
+#[ignore = "needs STOMP_SPRING and STOMP_SPRING_UNSAFE_ORDER"]
+fn refused_login_reaches_a_controller_only_with_preserve_receive_order() {
+    for (variable, is_reached) in [("STOMP_SPRING", false), ("STOMP_SPRING_UNSAFE_ORDER", true)] {
+        run_only(&[Spring], async |f| {
+            let url = std::env::var(variable).unwrap();
+            let config = Spring.configure(Config::new(url.parse().unwrap()));
+            let reader = config.connect().await.unwrap();
+            let mut greetings = reader.subscribe("/topic/greetings").await.unwrap();
+            reader.send("/app/hello").body("reader").await.unwrap();
+            f.next(&mut greetings).await?;
+
+            let stream = TcpStream::connect(socket_address(&url)).await.unwrap();
+            let (mut socket, _) = client_async(&url, stream).await.unwrap();
+            socket.feed("CONNECT\naccept-version:1.2\nsecret:true\n\n\0".into()).await.unwrap();
+            socket.send("SEND\ndestination:/app/hello\n\nintruder\0".into()).await.unwrap();
+            if is_reached {
+                let greeting = f.next(&mut greetings).await?;
+                return ensure(greeting.body() == "hello intruder", "wrong greeting", greeting);
+            }
+
+            while let Some(Ok(_)) = timeout(QUIET * 100, socket.next()).await.unwrap() {}
+            reader.send("/app/hello").body("again").await.unwrap();
+            let greeting = f.next(&mut greetings).await?;
+            ensure(greeting.body() == "hello again", "the login check was bypassed", greeting)
+        });
+    }
+}
