@@ -26,6 +26,7 @@ mod retention;
 mod scheduling;
 mod sending;
 mod splitting;
+mod spring_refusals;
 mod subscriptions;
 mod transactions;
 mod transports;

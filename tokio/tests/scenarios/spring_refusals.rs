@@ -1,0 +1,167 @@
+//! Refusals of Spring's interceptors, which overtake the receipts of its relay's broker.
+
+use core::time::Duration;
+
+use futures_util::future::join_all;
+use stomp_tokio::{
+    Client, Config, EndReason, Error, ErrorClass, Profile, Resend, SendError, Subscription,
+    SubscriptionStatus,
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::peer::{Peer, RABBITMQ, config, header, secs, start_as};
+
+const STOCK: &str = "Failed to send message to ExecutorSubscribableChannel[clientInboundChannel]";
+const ROUND_TRIP: Duration = Duration::from_millis(30);
+
+fn spring() -> Config {
+    config().profile(Profile::Spring).receipts(true)
+}
+
+/// Subscribes to these destinations and cuts the connection. From then on, the server refuses each
+/// destination that starts with `/secret`.
+async fn restore(
+    config: Config,
+    destinations: &[&str],
+    error: &'static str,
+) -> (Client, Vec<Subscription>) {
+    let (client, peer, mut connection) = start_as(config, RABBITMQ).await;
+    let mut subscriptions = Vec::new();
+    for &destination in destinations {
+        subscriptions.push(connection.confirm_subscribe(client.subscribe(destination)).await);
+    }
+    drop(connection);
+    client.watch().wait_for(|state| !state.is_connected()).await.unwrap();
+    tokio::spawn(serve(peer, error));
+    (client, subscriptions)
+}
+
+/// Refuses a frame after one round trip, but confirms the others only when the client has stopped writing.
+async fn serve(mut peer: Peer, error: &str) {
+    let mut connection = peer.accept_as(RABBITMQ).await;
+    let mut receipts = Vec::new();
+    loop {
+        let Ok(frame) = timeout(ROUND_TRIP / 3, connection.frame()).await else {
+            for receipt in receipts.drain(..) {
+                connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
+            }
+            continue;
+        };
+        if frame.is_empty() {
+            return;
+        }
+        if frame.contains("destination:/secret") {
+            sleep(ROUND_TRIP).await;
+            connection.write(&format!("ERROR\nmessage:{error}\n\n\0")).await;
+            receipts.clear();
+            connection = peer.accept_as(RABBITMQ).await;
+        } else {
+            receipts.extend(header(&frame, "receipt").map(str::to_owned));
+        }
+    }
+}
+
+fn is_rejected(subscription: &Subscription) -> bool {
+    matches!(subscription.end_reason(), Some(EndReason::Rejected { .. }))
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_refused_subscriptions_end() {
+    let custom = || spring().classify_errors(|_| Some(ErrorClass::Refusal));
+    for names in [&["/secret"][..], &["/secret", "/a"], &["/a", "/b", "/secret", "/c", "/secret2"]]
+    {
+        for (config, error) in [(spring(), STOCK), (config(), STOCK), (custom(), "Forbidden")] {
+            let (client, subscriptions) = restore(config, names, error).await;
+            sleep(secs(10)).await;
+            for (subscription, name) in subscriptions.iter().zip(names) {
+                if name.starts_with("/secret") {
+                    assert!(is_rejected(subscription), "{names:?}: {subscription:?}");
+                } else {
+                    assert_eq!(subscription.status(), SubscriptionStatus::Active, "{names:?}");
+                }
+            }
+            assert!(client.state().sessions <= 5, "{names:?}: {:?}", client.state());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_servers_refusal_ends_the_oldest_subscription_at_once() {
+    let (client, subscriptions) = restore(config(), &["/secret", "/a"], "access_refused").await;
+    sleep(secs(10)).await;
+    assert!(is_rejected(&subscriptions[0]));
+    assert_eq!(subscriptions[1].status(), SubscriptionStatus::Active);
+    assert_eq!(client.state().sessions, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_calls_end_no_subscription() {
+    for call in ["subscribe", "send", "no_receipt"] {
+        let (client, subscriptions) = restore(spring(), &["/a"], STOCK).await;
+        for _ in 0..5 {
+            match call {
+                "subscribe" => {
+                    let result = client.subscribe("/secret").await;
+                    assert!(matches!(result, Err(Error::Rejected { .. })), "{result:?}");
+                }
+                "send" => assert!(client.send("/secret").await.is_err()),
+                _ => client.send("/secret").no_receipt().await.unwrap(),
+            }
+            client.watch().wait_for(|state| !state.is_connected()).await.unwrap();
+        }
+        sleep(secs(60)).await;
+        assert_eq!(subscriptions[0].status(), SubscriptionStatus::Active, "{call}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_beside_a_refused_subscription_succeed() {
+    let config = spring().resend(Resend::AtLeastOnce);
+    let (client, subscriptions) = restore(config, &["/secret"], STOCK).await;
+    let (sent, subscribed) =
+        tokio::join!(client.send("/a").into_future(), client.subscribe("/b").into_future());
+    assert_eq!(sent, Ok(()));
+    subscribed.unwrap();
+    sleep(secs(10)).await;
+    assert!(is_rejected(&subscriptions[0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn resent_message_is_rejected_once_it_is_alone() {
+    let config = spring().resend(Resend::AtLeastOnce);
+    let (client, subscriptions) = restore(config, &["/a"], STOCK).await;
+    assert!(matches!(client.send("/secret").await, Err(SendError::Rejected { .. })));
+    sleep(secs(10)).await;
+    assert_eq!(subscriptions[0].status(), SubscriptionStatus::Active);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_subscriptions_after_a_refused_one_succeed() {
+    let (client, _subscriptions) = restore(spring(), &["/a"], STOCK).await;
+    sleep(secs(10)).await;
+    let calls = ["/secret", "/b", "/c"].map(|name| client.subscribe(name).into_future());
+    let results = join_all(calls).await;
+    assert!(matches!(results[..], [Err(Error::Rejected { .. }), Ok(_), Ok(_)]), "{results:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_reply_queue_rejects_the_request() {
+    let (client, _subscriptions) = restore(spring().reply_queue("/secret"), &["/a"], STOCK).await;
+    sleep(secs(10)).await;
+    let result = client.request("/b", "").await;
+    assert!(matches!(result, Err(Error::Rejected { .. })), "{result:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscription_among_sends_without_receipts_is_retried_until_its_timeout() {
+    let config = spring().resubscribe_timeout(secs(20));
+    let (client, subscriptions) = restore(config, &["/a", "/secret"], STOCK).await;
+    let start = Instant::now();
+    while subscriptions[1].end_reason().is_none() {
+        client.send("/app/position").no_receipt().await.unwrap();
+        sleep(ROUND_TRIP * 2 / 3).await;
+    }
+    assert!((20..25).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
+    assert_eq!(subscriptions[1].end_reason(), Some(EndReason::NotRenewed));
+    assert_eq!(subscriptions[0].end_reason(), None);
+}
