@@ -2,6 +2,7 @@
 //! matching status code (RFC 6455, 7.4.1).
 
 use core::time::Duration;
+use std::time::Instant;
 
 use stomp_broker::backend::{Amqp, Memory, MemoryLimits};
 use stomp_broker::{Config, Users};
@@ -306,5 +307,43 @@ async fn close_frame_includes_a_reason() {
                 break;
             }
         }
+    }
+}
+
+/// Frames that end a session, each with the broker's last frame and close code.
+const LAST_REQUESTS: [(&str, &str, &str); 2] = [
+    ("DISCONNECT\nreceipt:r\n\n\0", "RECEIPT", "1000"),
+    ("SEND\ndestination:/nowhere/a\n\n\0", "ERROR", "1008"),
+];
+
+#[tokio::test]
+async fn broker_waits_100_ms_before_its_own_close() {
+    let broker = start().await;
+    for (request, last_frame, code) in LAST_REQUESTS {
+        let mut socket = open(&broker).await;
+        let start = Instant::now();
+        socket.send(request).await;
+        assert!(socket.text().await.starts_with(last_frame));
+        let Some(Message::Close(Some(close))) = socket.next().await else { panic!("no Close") };
+        assert!(start.elapsed() >= Duration::from_millis(100), "{:?}", start.elapsed());
+        assert_eq!(close.code.to_string(), code);
+    }
+}
+
+#[tokio::test]
+async fn client_that_closes_after_the_last_frame_gets_its_own_code() {
+    let broker = start().await;
+    for (request, last_frame, _) in LAST_REQUESTS {
+        let mut answers = Vec::new();
+        // On a busy machine, the client can miss the 100 ms.
+        for _ in 0..10 {
+            let mut socket = open(&broker).await;
+            socket.send(request).await;
+            assert!(socket.text().await.starts_with(last_frame));
+            socket.raw(&frame(FIN | CLOSE, &4000_u16.to_be_bytes())).await;
+            let Some(Message::Close(Some(close))) = socket.next().await else { panic!("no Close") };
+            answers.push(u16::from(close.code));
+        }
+        assert!(answers.contains(&4000), "{answers:?}");
     }
 }
