@@ -12,6 +12,7 @@ mod rabbitmq;
 mod signals;
 
 use core::error::Error;
+use core::mem::ManuallyDrop;
 use std::collections::HashMap;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -19,6 +20,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use stomp_broker::backend::{Backend, Memory, Queues};
 use stomp_broker::{Broker, Origin, Tls, Users};
+use tokio::runtime::Runtime;
 use tracing::{info, warn};
 
 use options::Options;
@@ -39,8 +41,14 @@ fn main() -> ExitCode {
     }
 }
 
-#[tokio::main]
-async fn run(options: &Options) -> Result<(), Box<dyn Error>> {
+fn run(options: &Options) -> Result<(), Box<dyn Error>> {
+    // Dropping the runtime would wait for a pending name lookup, and would panic a thread of lapin
+    // that is still connecting.
+    let runtime = ManuallyDrop::new(Runtime::new()?);
+    runtime.block_on(start(options))
+}
+
+async fn start(options: &Options) -> Result<(), Box<dyn Error>> {
     let users = options.users()?;
     let tls = options.tls()?;
     options.warn_about_ignored();

@@ -16,8 +16,8 @@ use crate::files;
 
 /// A STOMP 1.0, 1.1 and 1.2 broker with its queues in memory or in RabbitMQ.
 ///
-/// On SIGINT, SIGTERM or SIGHUP each client gets its queued output and an ERROR. The log goes to standard
-/// error.
+/// On SIGINT, SIGTERM or SIGHUP it sends each client its queued output and an ERROR, and waits at most
+/// 10 s. A lagging reader can miss some of that output. The log goes to standard error.
 #[derive(Parser)]
 #[command(version, group(ArgGroup::new("encrypted").multiple(true).requires("tls_cert")))]
 pub(crate) struct Options {

@@ -37,6 +37,7 @@ mod amqp_stalls;
 mod amqp_tls_hint;
 mod close_codes;
 mod ended_subscriptions;
+mod exit;
 mod failed_commits;
 mod fairness;
 mod isolation;
