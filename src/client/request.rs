@@ -177,6 +177,16 @@ impl<'a> SendRequest<'a> {
     /// fn forward(frame: &Frame) -> SendRequest<'_> {
     ///     SendRequest::relay(frame).retain_headers(|name, _| !name.eq_ignore_ascii_case("authorization"))
     /// }
+    /// # use stomp_proto::{Client, ClientConfig, Command};
+    /// # let now = core::time::Duration::ZERO;
+    /// # let mut client = Client::new(ClientConfig::new("/"), now).unwrap();
+    /// # client.outbox().next_frame();
+    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    /// # client.poll_event(now);
+    /// # let frame = Frame::builder(Command::Send).header("destination", "/a");
+    /// # let frame = frame.header("Authorization", "token").header("trace", "1").build();
+    /// # client.send(&forward(&frame)).unwrap();
+    /// # assert_eq!(client.outbox().next_frame().unwrap().bytes, "SEND\ndestination:/a\ntrace:1\n\n\0");
     /// ```
     #[doc(alias = "filter")]
     pub fn retain_headers(mut self, keep: impl FnMut(&str, &str) -> bool) -> Self {

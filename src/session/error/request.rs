@@ -138,6 +138,9 @@ impl core::error::Error for UsageError {
 /// }
 /// # Ok(())
 /// # }
+/// # assert_eq!(handle(RequestError::Ended), Ok(()));
+/// # let invalid = RequestError::Usage(stomp_proto::UsageError::UnknownSubscription);
+/// # assert_eq!(handle(invalid.clone()), Err(invalid));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestError {

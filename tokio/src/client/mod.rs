@@ -130,9 +130,14 @@ impl Client {
 
     /// Returns a builder for a message to `destination`. Await the builder to send it.
     ///
-    /// ```no_run
-    /// # async fn send(client: stomp_tokio::Client) -> Result<(), stomp_tokio::SendError> {
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let broker = stomp_tokio::testing::Broker::strict();
+    /// # let client = broker.config().connect().await?;
     /// client.send("/queue/a").header("priority", "4").body("hello").await?;
+    /// # assert_eq!(broker.received()[0].header("priority").as_deref(), Some("4"));
+    /// # assert_eq!(broker.waiting("/queue/a"), 1);
     /// # Ok(())
     /// # }
     /// ```
@@ -143,13 +148,35 @@ impl Client {
 
     /// Returns a builder for a subscription to `destination`. Await the builder to subscribe.
     ///
-    /// ```no_run
+    /// ```
     /// use stomp_tokio::AckMode;
-    /// # async fn subscribe(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {
-    /// let mut jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual).await?;
+    /// # use std::time::Duration;
+    /// # use tokio::time::sleep;
+    /// # async fn work(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {
+    /// let subscribe = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
+    /// // Each reconnect counts towards the delivery limit of every prefetched job.
+    /// let mut jobs = subscribe.prefetch(1).await?;
     /// while let Some(job) = jobs.next().await {
-    ///     job.ack().await?;
+    ///     // Handle the job here.
+    /// #   sleep(Duration::from_secs(2)).await;
+    ///     let _ = job.ack().await; // If this fails, the queue delivers the job again.
     /// }
+    /// # Ok(())
+    /// # }
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let broker = stomp_tokio::testing::Broker::strict();
+    /// # let client = broker.config().connect().await?;
+    /// # for job in ["1", "2", "3"] {
+    /// #     broker.put("/queue/jobs", job);
+    /// # }
+    /// # let worker = tokio::spawn(work(client));
+    /// # sleep(Duration::from_secs(1)).await;
+    /// # assert_eq!(broker.unacknowledged("/queue/jobs"), 1);
+    /// # broker.cut();
+    /// # sleep(Duration::from_secs(60)).await;
+    /// # assert!(!worker.is_finished());
+    /// # assert_eq!(broker.waiting("/queue/jobs") + broker.unacknowledged("/queue/jobs"), 0);
     /// # Ok(())
     /// # }
     /// ```
@@ -164,10 +191,16 @@ impl Client {
     /// The client avoids that on Linux and Android, except behind a proxy or with your own
     /// [connector](crate::Config::connector).
     ///
-    /// ```no_run
-    /// # async fn ask(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let broker = stomp_tokio::testing::Broker::strict();
+    /// # let client = broker.config().connect().await?;
+    /// # let mut requests = client.subscribe("/queue/prices").await?;
+    /// # tokio::spawn(async move { requests.next().await.unwrap().reply().unwrap().body("1.08").await });
     /// let reply = client.request("/queue/prices", "EUR").await?;
     /// println!("{:?}", reply.body());
+    /// # assert_eq!(reply.body(), "1.08");
     /// # Ok(())
     /// # }
     /// ```

@@ -21,7 +21,9 @@ use crate::task::signals::LossCursor;
 /// A builder for a message, returned by [`Client::send`](crate::Client::send). Await it to send.
 ///
 /// The result is `Ok` once the broker has confirmed the message, unless [receipts are
-/// off](Self::no_receipt). Concurrent sends do not wait for each other; up to
+/// off](Self::no_receipt). A confirmed message can still
+/// [reach no queue](crate::guide::pitfalls#a-confirmed-message-reaches-no-queue).
+/// Concurrent sends do not wait for each other; up to
 /// [`max_pending`](crate::Config::max_pending) are unconfirmed at a time.
 ///
 /// Messages outside transactions are written in the order in which their futures are first polled,
@@ -91,13 +93,22 @@ impl<'a> Send<'a> {
     /// failures. The destination stays the one that you passed to `send`.
     ///
     /// ```
-    /// # use stomp_tokio::{Client, Message};
-    /// # async fn fail(client: Client, job: Message) -> Result<(), Box<dyn std::error::Error>> {
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let broker = stomp_tokio::testing::Broker::strict();
+    /// # let client = broker.config().connect().await?;
+    /// # broker.put("/queue/jobs", "job 1");
+    /// # let subscribe = client.subscribe("/queue/jobs").ack_mode(stomp_tokio::AckMode::ClientIndividual);
+    /// # let mut jobs = subscribe.await?;
+    /// # let job = jobs.next().await.unwrap();
     /// let copy = client.send("/queue/jobs.failed").forward(&job);
     /// // Artemis can lose a copy without these two calls.
     /// let copy = copy.header("destination-type", "ANYCAST").remove_header("_AMQ_DUPL_ID");
     /// copy.header("persistent", "true").await?;
     /// job.ack().await?;
+    /// # client.disconnect().await;
+    /// # assert_eq!(broker.received()[0].body(), "job 1");
+    /// # assert_eq!((broker.waiting("/queue/jobs"), broker.waiting("/queue/jobs.failed")), (0, 1));
     /// # Ok(())
     /// # }
     /// ```
@@ -218,11 +229,15 @@ impl<'a> Send<'a> {
     /// [`max_pending`](crate::Config::max_pending) messages are unconfirmed.
     ///
     /// ```
-    /// # async fn send(client: stomp_tokio::Client) -> Result<(), stomp_tokio::SendError> {
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let broker = stomp_tokio::testing::Broker::strict();
+    /// # let client = broker.config().connect().await?;
     /// let first = client.send("/queue/a").body("1").start().await;
     /// let second = client.send("/queue/a").body("2").start().await;
     /// first.await?;
     /// second.await?;
+    /// # assert_eq!(broker.waiting("/queue/a"), 2);
     /// # Ok(())
     /// # }
     /// ```

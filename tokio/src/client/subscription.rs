@@ -168,12 +168,20 @@ impl<'a> Subscribe<'a> {
     /// write nothing in this mode, but return an error if the message was already
     /// [stale](Message::is_stale) when you took it, as after an overflow.
     ///
-    /// ```no_run
-    /// # async fn read(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let broker = stomp_tokio::testing::Broker::strict();
+    /// # let client = broker.config().connect().await?;
+    /// # broker.put("/queue/events", "1");
+    /// # broker.put("/queue/events", "2");
     /// let mut events = client.subscribe("/queue/events").ack_on_take().await?;
     /// while let Some(event) = events.next().await {
     ///     println!("{:?}", event.body());
+    /// #   break;
     /// }
+    /// # client.disconnect().await;
+    /// # assert_eq!(broker.waiting("/queue/events"), 1);
     /// # Ok(())
     /// # }
     /// ```

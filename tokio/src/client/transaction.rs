@@ -19,13 +19,21 @@ use crate::task::unacked::Verdict;
 /// The broker defers its messages and acknowledgements until [`Transaction::commit`]. It ends with
 /// its session: afterwards every call returns [`Error::ConnectionLost`].
 ///
-/// ```no_run
-/// # use stomp_tokio::{Client, Error, Message};
-/// # async fn work(client: Client, job: Message) -> Result<(), Error> {
+/// ```
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let broker = stomp_tokio::testing::Broker::strict();
+/// # let client = broker.config().connect().await?;
+/// # broker.put("/queue/jobs", "job 1");
+/// # let subscribe = client.subscribe("/queue/jobs").ack_mode(stomp_tokio::AckMode::ClientIndividual);
+/// # let mut jobs = subscribe.await?;
+/// # let job = jobs.next().await.unwrap();
 /// let transaction = client.begin().await?;
 /// transaction.send("/queue/results").header("persistent", "true").body("done").await?;
 /// transaction.commit().await?;
 /// job.ack().await?;
+/// # client.disconnect().await;
+/// # assert_eq!((broker.waiting("/queue/jobs"), broker.waiting("/queue/results")), (0, 1));
 /// # Ok(())
 /// # }
 /// ```
