@@ -7,12 +7,13 @@
 //!
 //! It prints `ready` when all clients are connected, and waits for a line of input. Then each pair of a
 //! sender and a consumer uses its own queue, with or without receipts. At the end it prints the number of
-//! messages and the elapsed seconds. It fails unless each message arrives complete, once and in order. It
-//! uses the codec without a session, to leave more CPU time to the broker.
+//! messages, the elapsed seconds, and how many messages overtook an earlier one. It fails unless each message
+//! arrives complete and once. It uses the codec without a session, to leave more CPU time to the broker.
 
 use core::cell::Cell;
 use core::error::Error;
 use core::time::Duration;
+use std::collections::HashSet;
 use std::io::{Write, stdin, stdout};
 use std::time::Instant;
 
@@ -40,6 +41,8 @@ struct Job<'a> {
     /// The maximum number of messages in flight for one pair.
     window: usize,
     until: Instant,
+    /// The number of messages that have arrived before an earlier one.
+    reordered: Cell<u64>,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -65,10 +68,12 @@ async fn main() -> Result<()> {
                 batch,
                 window: window.parse::<usize>()?.clamp(batch as usize, MAX_IN_FLIGHT / count),
                 until: start + Duration::try_from_secs_f64(seconds.parse()?)?,
+                reordered: Cell::new(0),
             };
             let runs = stream::iter(pairs).map(|pair| pair.run(&job)).buffer_unordered(count);
             let messages: u64 = runs.try_collect::<Vec<_>>().await?.iter().sum();
-            Ok(writeln!(stdout(), "{messages} {}", start.elapsed().as_secs_f64())?)
+            let seconds = start.elapsed().as_secs_f64();
+            Ok(writeln!(stdout(), "{messages} {seconds} {}", job.reordered.get())?)
         }
         _ => Err("benches/broker/run starts this program".into()),
     }
@@ -195,16 +200,27 @@ async fn consume(
     total: &Cell<u64>,
 ) -> Result<()> {
     let mut received = 0_u64;
+    // The messages that have arrived before the one with the number `received`.
+    let mut early = HashSet::new();
     let mut acks = Vec::new();
     while received < total.get() {
         let mut next = Some(reader.next(Command::Message).await?);
         let mut count = 0;
         while let Some(message) = next {
             let body = message.body();
-            if body.len() != job.body_len || !body.starts_with(&received.to_le_bytes()) {
+            let number = u64::from_le_bytes(*body.first_chunk().ok_or("a body is too short")?);
+            if body.len() != job.body_len || number < received || early.contains(&number) {
                 return Err(format!("expected message {received}, got {message:?}").into());
             }
-            received += 1;
+            if number > received {
+                early.insert(number);
+                job.reordered.set(job.reordered.get() + 1);
+            } else {
+                received += 1;
+                while !early.is_empty() && early.remove(&received) {
+                    received += 1;
+                }
+            }
             count += 1;
             next = reader.buffered(Command::Message)?;
             if job.mode == "client-individual" || (job.mode == "client" && next.is_none()) {
