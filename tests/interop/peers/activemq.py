@@ -42,12 +42,12 @@ def activemq(folder, ports, heap="256m", in_memory=False):
     base.mkdir()
     log = base / "out.log"
     tcp, ws = ports.take(), None
-    # Unlike the other Java peers, it keeps the optimising compiler, because the benchmark measures it.
-    java = ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", f"-Djava.io.tmpdir={base}", "-cp", JARS.class_path]
     if in_memory:
+        # The benchmark measures this one, so it keeps the optimising compiler.
+        java = ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", f"-Djava.io.tmpdir={base}", "-cp", JARS.class_path]
         command = [*java, "ActiveMq", f"stomp://127.0.0.1:{tcp}?transport.closeAsync=false"]
     else:
-        command = [*java, f"-Ddata={base}", "ActiveMq", f"stomp://127.0.0.1:{tcp}"]
+        command = [*JARS.java(heap), f"-Djava.io.tmpdir={base}", f"-Ddata={base}", "ActiveMq", f"stomp://127.0.0.1:{tcp}"]
         if HAS_WEBSOCKET:
             ws = ports.take()
             command.append(f"ws://127.0.0.1:{ws}")
