@@ -27,6 +27,9 @@ pub(super) struct Resubscribes {
     /// postpone the retry forever.
     next_retry: Option<Instant>,
     retry: Retry,
+    /// Whether a retry waits until the other subscriptions are confirmed. Otherwise its refusal could
+    /// overtake their receipts, and they would have to take turns again.
+    retries_alone: bool,
 }
 
 /// The state of the retry of the first subscription in `turns`.
@@ -48,6 +51,7 @@ impl Resubscribes {
             refusals: 0,
             next_retry: None,
             retry: Retry::NoSession,
+            retries_alone: false,
         }
     }
 
@@ -65,7 +69,10 @@ impl Resubscribes {
         }
     }
 
-    pub(super) fn end_session(&mut self) {
+    /// `can_overtake_receipts` is whether the session ended with an ERROR that
+    /// [can do so](crate::profile::Peer::can_overtake_receipts).
+    pub(super) fn end_session(&mut self, can_overtake_receipts: bool) {
+        self.retries_alone |= can_overtake_receipts;
         self.due.clear();
         self.retry = Retry::NoSession;
     }
@@ -77,16 +84,20 @@ impl Resubscribes {
         }
     }
 
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    /// Returns the time of the next retry. `is_restoring` is whether a resubscribe is unfinished.
+    pub(super) fn deadline(&self, is_restoring: bool) -> Option<Instant> {
+        if self.retries_alone && is_restoring {
+            return None;
+        }
         if self.retry == Retry::Waiting { self.next_retry } else { None }
     }
 
     /// Returns a subscription to restore now. Report the result with `refused` or `forget`.
-    pub(super) fn next_due(&mut self, now: Instant) -> Option<Key> {
+    pub(super) fn next_due(&mut self, is_restoring: bool, now: Instant) -> Option<Key> {
         if let Some(key) = self.due.pop_front() {
             return Some(key);
         }
-        if self.deadline()? > now {
+        if self.deadline(is_restoring)? > now {
             return None;
         }
         self.retry = Retry::Pending;

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 use tokio_tungstenite::client_async;
 
 use crate::fixture::{QUIET, ensure, fill};
-use crate::reconnecting::ensure_all_continue;
+use crate::reconnecting::{ensure_all_continue, subscribe_until_reconnect};
 use crate::runner::run_only;
 use crate::server::Server::{Relay, Spring};
 use crate::server::socket_address;
@@ -56,6 +56,28 @@ fn refused_calls_end_no_subscription() {
             ensure_all_continue(f, &mut allowed).await
         });
     }
+}
+
+#[test]
+#[ignore = "needs STOMP_SPRING_RELAY"]
+fn turn_of_a_refused_subscription_delays_no_confirmed_one() {
+    run_only(&[Relay], async |f| {
+        let client = f.client().await;
+        let mut allowed = [(f.queue.clone(), client.subscribe(&f.queue).await.unwrap())];
+        let mut refused = Vec::new();
+        for _ in 0..4 {
+            refused.push(subscribe_until_reconnect(f, &client).await);
+        }
+        f.cut(&client).await;
+        assert!(refused[0].next().await.is_none());
+        while refused.iter().any(|subscription| subscription.end_reason().is_none()) {
+            let status = allowed[0].1.status();
+            let has_to_wait = matches!(status, SubscriptionStatus::Retrying { .. });
+            ensure(!has_to_wait, "the allowed subscription takes another turn", status)?;
+            sleep(QUIET / 10).await;
+        }
+        ensure_all_continue(f, &mut allowed).await
+    });
 }
 
 fn is_active(subscription: &Subscription) -> bool {

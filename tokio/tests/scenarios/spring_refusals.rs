@@ -86,6 +86,21 @@ async fn only_the_refused_subscriptions_end() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_refused_subscription_costs_one_session_and_no_delay() {
+    for config in [spring(), config()] {
+        let names = ["/a", "/secret", "/secret"].repeat(5);
+        let (client, subscriptions) = restore(config, &names, STOCK).await;
+        sleep(secs(10)).await;
+        for group in subscriptions.chunks(3) {
+            assert_eq!(group[0].status(), SubscriptionStatus::Active);
+            assert!(group[1..].iter().all(is_rejected), "{group:?}");
+        }
+        // The others are the first session, the one with the ambiguous refusal, and the last.
+        assert_eq!(client.state().sessions, 10 + 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn another_servers_refusal_ends_the_oldest_subscription_at_once() {
     let (client, subscriptions) = restore(config(), &["/secret", "/a"], "access_refused").await;
     sleep(secs(10)).await;
