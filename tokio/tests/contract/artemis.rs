@@ -91,10 +91,37 @@ fn queue_of_a_topic_is_safe_to_read_only_with_the_topic_prefix() {
 }
 
 #[test]
+#[ignore = "needs STOMP_ARTEMIS"]
+fn any_frame_that_names_the_queue_of_a_topic_as_anycast_breaks_the_topic() {
+    for (frame, prefix, header, expected) in [
+        ("SEND", "/queue/", "", Answer::Close),
+        ("SEND", "/queue/", "\ndestination-type:MULTICAST", Answer::Receipt),
+        ("SEND", "/topic/", "", Answer::Receipt),
+        ("SEND", "/topic/", "\ndestination-type:ANYCAST", Answer::Close),
+        ("SUBSCRIBE\nid:s", "/topic/", "\nsubscription-type:ANYCAST", Answer::Close),
+    ] {
+        run_over_tcp(&[Artemis], async |f| {
+            let address = f.queue.replace("/queue/", "");
+            let queue = format!("{address}\\c\\c{address}.a");
+            let mut session = RawSession::connect(f, Version::V1_2).await;
+            session.confirm(&format!("SUBSCRIBE\nid:owner\ndestination:/topic/{queue}")).await;
+            session.confirm("UNSUBSCRIBE\nid:owner").await;
+            let head = format!("{frame}\ndestination:{prefix}{queue}{header}");
+            session.confirm(&head).await;
+
+            let mut other = RawSession::connect(f, Version::V1_2).await;
+            let topic = format!("SUBSCRIBE\nid:s\ndestination:/topic/{address}");
+            let answer = other.request(&topic, "").await;
+            ensure(answer == expected, &head, answer)
+        });
+    }
+}
+
+#[test]
 #[ignore = "needs STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST and STOMP_ARTEMIS_JMS"]
 fn reply_to_a_jms_name_arrives_only_without_its_scheme_or_with_that_prefix() {
-    for (scheme, kind) in [("queue", "ANYCAST"), ("temp-queue", "ANYCAST"), ("topic", "MULTICAST")]
-    {
+    for scheme in ["queue", "temp-queue", "topic", "temp-topic"] {
+        let kind = if scheme.ends_with("queue") { "ANYCAST" } else { "MULTICAST" };
         for (variable, expected) in [(STOCK, "stripped"), (JMS, "unchanged")] {
             run_over_tcp(&[Artemis], async |f| {
                 let name = f.queue.replace("/queue/", "");

@@ -17,7 +17,7 @@
       <!-- Most tests need /queue/ and /topic/ to mean what they do on the other servers. -->
       <acceptor name="prefixed">tcp://127.0.0.1:${port.prefixed}?tcpSendBufferSize=1048576;tcpReceiveBufferSize=1048576;protocols=STOMP;useEpoll=true;anycastPrefix=/queue/;multicastPrefix=/topic/</acceptor>
       <!-- The manual's remedy for replies to JMS requesters. -->
-      <acceptor name="jms">tcp://127.0.0.1:${port.jms}?protocols=STOMP;anycastPrefix=/queue/,queue://,temp-queue://;multicastPrefix=/topic/,topic://</acceptor>
+      <acceptor name="jms">tcp://127.0.0.1:${port.jms}?protocols=STOMP;anycastPrefix=/queue/,queue://,temp-queue://;multicastPrefix=/topic/,topic://,temp-topic://</acceptor>
     </acceptors>
 
     <security-settings>
