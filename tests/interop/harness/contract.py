@@ -71,10 +71,11 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
     """Runs the contract suite, and returns its table, lists and notes."""
-    out = _run_suite(urls, *(f"--skip={name}" for name in ("cluster::", "crashes::", "quiet::", *LONG_WAITS)))
+    skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", *LONG_WAITS)
+    out = run_suite(urls, *(f"--skip={name}" for name in skipped))
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
-        out += _run_suite(urls, *LONG_WAITS)
+        out += run_suite(urls, *LONG_WAITS)
     table = re.search(r"^\| guarantee .*?\n\nNotes:\n\n.*?(?=\n\n)", out, re.DOTALL | re.MULTILINE)
     if not table:
         raise ProcessError("the contract suite printed no table")
@@ -89,7 +90,8 @@ def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
     return table[0]
 
 
-def _run_suite(urls: dict[str, str], *filters: str) -> str:
+def run_suite(urls: dict[str, str], *filters: str) -> str:
+    """Runs the tests of the contract suite that the filters select, and returns their output."""
     # The tests mostly wait, so they can outnumber the cores.
     status, out, err = output_of([*SUITE, "--show-output", "--test-threads=6", *filters], urls, TIMEOUT)
     if status != 0:

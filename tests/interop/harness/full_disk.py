@@ -7,7 +7,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from harness import place, probe
-from harness.contract import stomp_url
+from harness.contract import run_suite, stomp_url
 from harness.ports import Ports
 from harness.process import ProcessError, ensure_servers_run, running
 from peers.artemis import artemis
@@ -31,6 +31,9 @@ def check_full_disk(folder: Path, ports: Ports) -> None:
     with ExitStack() as worker:
         with artemis(folder, copy.copy(ports), max_disk_usage=0):
             _wait_for_refusal(server.prefixed)
+            # If this client made dead letters of the jobs, their results would be missing below.
+            if " 1 passed" not in run_suite({"STOMP_FULL_ARTEMIS": url}, "full_disk::"):
+                raise ProcessError("the contract suite has no test for a full disk")
             worker.enter_context(running([WORKER, url], folder / "full-disk-worker.log", lambda: True))
             time.sleep(OUTAGE)
             ensure_servers_run()

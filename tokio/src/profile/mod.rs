@@ -171,6 +171,12 @@ impl Peer {
         self.endpoint().is_relay || errors::message_starts_with(refusal, errors::SPRING_REFUSAL)
     }
 
+    /// Returns whether this is Artemis's ERROR for a full disk, and the application has not classified it.
+    pub(crate) fn is_full_disk(&self, error: &Frame) -> bool {
+        errors::message_starts_with(error, errors::ARTEMIS_FULL_DISK)
+            && self.classifier.as_ref().is_none_or(|classify| classify(error).is_none())
+    }
+
     /// Returns whether the reason of a WebSocket's normal Close message means that the server's
     /// handler of the session has crashed, which a request can cause.
     pub(crate) fn is_crash(&self, close_text: &str) -> bool {

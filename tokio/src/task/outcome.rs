@@ -42,6 +42,8 @@ pub(super) struct Ending<'a> {
     pub(super) confirms_subscribe: bool,
     /// Whether a restored subscription is pending, and another frame is unconfirmed too, even a later one.
     pub(super) has_resubscribe_among_others: bool,
+    /// How many subscriptions the client has.
+    pub(super) subscriptions: usize,
     pub(super) resend: Resend,
 }
 
@@ -74,6 +76,10 @@ enum Cause {
 /// Returns the outcome of each request. `requests` must be in the order in which they were queued.
 pub(super) fn decide(requests: &[Pending<'_>], ending: Ending<'_>) -> Vec<RequestOutcome> {
     let cause = cause(requests, ending);
+    // While the disk is full, each resend ends another session, so ten of them would use up the
+    // delivery limit of the client's own unacknowledged messages.
+    let resend_redelivers = ending.subscriptions > 0
+        && ending.error.is_some_and(|error| ending.peer.is_full_disk(error));
     let outcome = |(index, request): (usize, &Pending<'_>)| {
         let retry_up_to = |max| {
             if request.suspicions < max {
@@ -92,6 +98,7 @@ pub(super) fn decide(requests: &[Pending<'_>], ending: Ending<'_>) -> Vec<Reques
             (RequestKind::Send, Cause::Probably(_) | Cause::AnyRequest) => RequestOutcome::Unknown,
             (_, Cause::Probably(_) | Cause::AnyRequest | Cause::Unclear) => retry_up_to(1),
             (_, Cause::ResubscribeOrOther) => retry_up_to(MAX_SUSPICIONS - 1),
+            (RequestKind::Send, _) if resend_redelivers => retry_up_to(1),
             (RequestKind::Send, _) if index == 0 => retry_up_to(MAX_SUSPICIONS - 1),
             _ => RequestOutcome::Retry,
         }
@@ -260,6 +267,7 @@ mod tests {
                 has_other_frames: has("others"),
                 confirms_subscribe: has("confirms"),
                 has_resubscribe_among_others: has("restored"),
+                subscriptions: 0,
                 resend: if has("resend") { Resend::AtLeastOnce } else { Resend::Never },
             };
             let pending: Vec<_> = requests.split(' ').map(pending).collect();

@@ -19,6 +19,7 @@ mod adaptations;
 mod backlog;
 mod conflicts;
 mod ending;
+mod full_disk;
 mod guarantees;
 mod reconnecting;
 mod recovery;

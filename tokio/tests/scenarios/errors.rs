@@ -84,6 +84,40 @@ async fn only_a_refusal_rejects_a_send_and_anything_else_can_be_resent() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn full_disk_ends_only_two_sessions_of_a_client_with_subscriptions() {
+    let errors = RecordedError::all(false);
+    let find = |text| errors.iter().find(|error| error.frame.contains(text)).unwrap();
+    let (full_disk, other_outage) = (find("AMQ229119"), find("AMQ229014"));
+    let custom = config().classify_errors(|_| Some(ErrorClass::Outage));
+    for (config, error, has_subscription, expected) in [
+        (config(), full_disk, true, 2),
+        (config(), full_disk, false, 10),
+        (config(), other_outage, true, 10),
+        (custom, full_disk, true, 10),
+    ] {
+        let (client, mut peer, mut connection) =
+            start_as(config.resend(Resend::AtLeastOnce), ARTEMIS).await;
+        let mut jobs = None;
+        if has_subscription {
+            jobs = Some(connection.confirm_subscribe(client.subscribe("/queue/jobs")).await);
+        }
+        let receipt = client.send("/queue/results").start().await;
+        let mut sessions = 0;
+        while connection.frame().await.starts_with("SEND") {
+            sessions += 1;
+            connection.write(&error.frame).await;
+            connection = peer.accept_as(ARTEMIS).await;
+            if has_subscription {
+                connection.confirm().await;
+            }
+        }
+        assert_eq!(sessions, expected, "{has_subscription} {error:?}");
+        assert_eq!(within_a_second(receipt).await, UNKNOWN);
+        assert!(jobs.is_none_or(|jobs| jobs.end_reason().is_none()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_a_permanent_refusal_ends_a_resubscription() {
     for error in RecordedError::all(false) {
         let (client, mut peer, mut connection) = start(error.config()).await;

@@ -28,6 +28,7 @@ impl Ledger {
         &mut self,
         error: Option<&Frame>,
         has_crashed: bool,
+        subscriptions: usize,
         unconfirmed: impl Iterator<Item = Unconfirmed>,
         peer: &Peer,
         transactions: &Transactions,
@@ -37,7 +38,7 @@ impl Ledger {
         // The sans-IO client does not list a request that an ERROR or a RECEIPT has named. Such a
         // request was written.
         let sent = |receipt| sent.get(&receipt).copied().unwrap_or(Sent::Written);
-        let outcomes = self.outcomes(error, sent, peer, transactions);
+        let outcomes = self.outcomes(error, subscriptions, sent, peer, transactions);
         let oldest = self.pending.iter().next().map(|(_, key)| *key);
         self.pending = SortedQueue::default();
         self.marks = Marks::default();
@@ -113,6 +114,7 @@ impl Ledger {
     fn outcomes(
         &self,
         error: Option<&Frame>,
+        subscriptions: usize,
         sent: impl Fn(ReceiptId) -> Sent,
         peer: &Peer,
         transactions: &Transactions,
@@ -176,6 +178,7 @@ impl Ledger {
             has_other_frames: untracked > self.marks.confirmed,
             confirms_subscribe: self.confirms_subscribe,
             has_resubscribe_among_others: has_resubscribe && has_others,
+            subscriptions,
             resend: self.resend,
         };
         let mut outcomes = BTreeMap::new();

@@ -1,0 +1,19 @@
+//! A client that both consumes and sends, on an Artemis whose disk is full.
+
+use stomp_tokio::{AckMode, Config, Resend, SendError};
+
+#[tokio::test]
+#[ignore = "needs tests/interop/run, which fills the queue and then the disk"]
+async fn resending_does_not_use_up_the_deliveries_of_own_jobs() {
+    let url = std::env::var("STOMP_FULL_ARTEMIS").unwrap();
+    let config = Config::new(url.parse().unwrap()).resend(Resend::AtLeastOnce);
+    let client = config.connect().await.unwrap();
+    let subscribe = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
+    let mut jobs = subscribe.await.unwrap();
+    jobs.next().await.unwrap();
+    let result = client.send("/queue/results").await;
+    assert!(matches!(result, Err(SendError::Unknown { .. })), "{result:?}");
+    // Two sessions have ended, and the third may have started.
+    assert!(client.state().sessions <= 3, "{:?}", client.state());
+    client.disconnect().await;
+}
