@@ -37,7 +37,7 @@ async fn keep_sending(policy: HeartBeatPolicy) -> Option<String> {
             Next::Event(_) => {}
             // This fails only if the session is ending, which the next event reports.
             Next::Work(_) => {
-                drop(driver.session().send(&SendRequest::new("/app/position").body("here")))
+                drop(driver.session().send(&SendRequest::new("/app/position").body("here")));
             }
         }
     }
