@@ -112,7 +112,7 @@ fn has_broker_prefix(destination: &str) -> bool {
 
 type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;
 
-/// What the client knows about its server, from the configuration and from the latest CONNECTED.
+/// What the client knows about its server, from the configuration and from the server's frames.
 #[derive(Clone, Default)]
 pub(crate) struct Peer {
     configured: Option<&'static Quirks>,
@@ -123,6 +123,8 @@ pub(crate) struct Peer {
     pub(crate) timing: Option<HeartBeatTiming>,
     /// Whether the latest connection is a WebSocket.
     pub(crate) is_websocket: bool,
+    /// Whether a receipt has arrived in any session. Spring's simple broker sends none.
+    pub(crate) sends_receipts: bool,
 }
 
 impl Peer {
@@ -168,7 +170,8 @@ impl Peer {
     /// Returns whether this refusal can arrive before the receipts of earlier frames. Spring's
     /// interceptors refuse a frame at once, whereas the receipts come from the broker of its relay.
     pub(crate) fn can_overtake_receipts(&self, refusal: &Frame) -> bool {
-        self.endpoint().is_relay || errors::message_starts_with(refusal, errors::SPRING_REFUSAL)
+        let is_stock_text = errors::message_starts_with(refusal, errors::SPRING_REFUSAL);
+        self.sends_receipts && (self.endpoint().is_relay || is_stock_text)
     }
 
     /// Returns whether this is Artemis's ERROR for a full disk, and the application has not classified it.

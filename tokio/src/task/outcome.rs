@@ -258,6 +258,7 @@ mod tests {
                 error.build()
             });
             let mut peer = Peer::default();
+            peer.sends_receipts = true;
             if has("identified") {
                 peer.configure(crate::Profile::RabbitMq);
             }

@@ -1,7 +1,10 @@
 //! Frames that an interceptor of the Spring application refuses.
 
+use core::pin::pin;
+use core::time::Duration;
+
 use futures_util::{SinkExt, StreamExt};
-use stomp_tokio::{Config, SendError, Subscription, SubscriptionStatus};
+use stomp_tokio::{Client, Config, SendError, Subscription, SubscriptionStatus};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::client_async;
@@ -78,6 +81,59 @@ fn turn_of_a_refused_subscription_delays_no_confirmed_one() {
         }
         ensure_all_continue(f, &mut allowed).await
     });
+}
+
+#[test]
+#[ignore = "needs STOMP_SPRING_RELAY"]
+fn allowed_subscription_survives_a_resubscribe_timeout_of_zero() {
+    run_only(&[Relay], async |f| {
+        let client = f.config().resubscribe_timeout(Duration::ZERO).connect().await.unwrap();
+        let mut refused = subscribe_until_reconnect(f, &client).await;
+        let mut allowed = [(f.queue.clone(), client.subscribe(&f.queue).await.unwrap())];
+        f.cut(&client).await;
+        assert!(refused.next().await.is_none());
+        ensure_all_continue(f, &mut allowed).await
+    });
+}
+
+/// The simple broker sends no receipts, so only a message confirms a subscription.
+#[test]
+#[ignore = "needs STOMP_SPRING"]
+fn quiet_subscription_delays_no_other_without_receipts() {
+    run_only(&[Spring], async |f| {
+        let sender = f.direct_client().await;
+        let client = f.config().receipts(true).connect().await.unwrap();
+        let (quiet, busy) = (format!("{}-quiet", f.queue), format!("{}-busy", f.queue));
+        let (mut refused, _quiet, busy_subscription) = (
+            while_sending(&sender, &f.results, subscribe_until_reconnect(f, &client)).await,
+            while_sending(&sender, &quiet, client.subscribe(&quiet)).await.unwrap(),
+            while_sending(&sender, &busy, client.subscribe(&busy)).await.unwrap(),
+        );
+        f.cut(&client).await;
+        while refused.next().await.is_some() {}
+        let restored = async {
+            while !is_active(&busy_subscription) {
+                sleep(QUIET / 10).await;
+            }
+        };
+        let result =
+            timeout(Duration::from_secs(20), while_sending(&sender, &busy, restored)).await;
+        ensure(result.is_ok(), "the busy subscription is not restored", busy_subscription.status())
+    });
+}
+
+async fn while_sending<T>(
+    sender: &Client,
+    destination: &str,
+    call: impl IntoFuture<Output = T>,
+) -> T {
+    let mut call = pin!(call.into_future());
+    loop {
+        if let Ok(output) = timeout(QUIET / 10, &mut call).await {
+            return output;
+        }
+        sender.send(destination).await.unwrap();
+    }
 }
 
 fn is_active(subscription: &Subscription) -> bool {

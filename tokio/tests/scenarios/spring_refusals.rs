@@ -9,7 +9,7 @@ use stomp_tokio::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{Peer, RABBITMQ, config, header, secs, start_as};
+use crate::peer::{Peer, RABBITMQ, config, header, secs, start_as, within_a_second};
 
 const STOCK: &str = "Failed to send message to ExecutorSubscribableChannel[clientInboundChannel]";
 const ROUND_TRIP: Duration = Duration::from_millis(30);
@@ -98,6 +98,49 @@ async fn each_refused_subscription_costs_one_session_and_no_delay() {
         // The others are the first session, the one with the ambiguous refusal, and the last.
         assert_eq!(client.state().sessions, 10 + 3);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_suspect_gets_a_turn_with_a_timeout_of_zero() {
+    let temporary = spring().classify_errors(|_| Some(ErrorClass::TemporaryRefusal));
+    for config in [spring(), temporary] {
+        let config = config.resubscribe_timeout(Duration::ZERO);
+        let (client, subscriptions) =
+            restore(config.clone(), &["/a", "/secret", "/b"], STOCK).await;
+        sleep(secs(10)).await;
+        assert_eq!(subscriptions[0].status(), SubscriptionStatus::Active);
+        assert!(is_rejected(&subscriptions[1]), "{subscriptions:?}");
+        assert_eq!(subscriptions[2].status(), SubscriptionStatus::Active);
+        assert_eq!(client.state().sessions, 4);
+
+        let (client, subscriptions) = restore(config, &["/secret"], STOCK).await;
+        sleep(secs(10)).await;
+        assert!(is_rejected(&subscriptions[0]), "{subscriptions:?}");
+        assert_eq!(client.state().sessions, 3);
+    }
+}
+
+/// Spring's simple broker sends no receipts, so the turn of a quiet subscription would never end.
+#[tokio::test(start_paused = true)]
+async fn subscriptions_take_no_turns_on_a_server_without_receipts() {
+    let (client, mut peer, mut connection) = start_as(spring(), "").await;
+    let mut subscriptions = Vec::new();
+    for name in ["/secret", "/quiet", "/busy"] {
+        let first_message = async {
+            let subscribe = connection.frame().await;
+            connection.deliver(header(&subscribe, "id").unwrap(), "first").await;
+        };
+        subscriptions.push(tokio::join!(client.subscribe(name).into_future(), first_message).0);
+    }
+    drop(connection);
+    let mut connection = peer.accept_as("").await;
+    sleep(ROUND_TRIP).await;
+    connection.write(&format!("ERROR\nmessage:{STOCK}\n\n\0")).await;
+    let mut connection = peer.accept_as("").await;
+    for name in ["/quiet", "/busy"] {
+        assert_eq!(header(&within_a_second(connection.frame()).await, "destination"), Some(name));
+    }
+    assert!(is_rejected(subscriptions[0].as_ref().unwrap()));
 }
 
 #[tokio::test(start_paused = true)]
