@@ -5,11 +5,13 @@ Arguments: the application's URL, its user destination, and the number of visito
 
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
+from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection, connect
 
 TIMEOUT = 60
+ATTEMPTS = 20
 # Spring keeps the cause of an interceptor's refusal in its log.
 REFUSAL = "Failed to send message to ExecutorSubscribableChannel[clientInboundChannel]"
 
@@ -33,6 +35,16 @@ def visit(url: str) -> Iterator[ClientConnection]:
         yield visitor
 
 
+def refusal_of(url: str, headers: str) -> str:
+    """Returns the ERROR for a SUBSCRIBE with these headers."""
+    # If it refuses a frame while it is still writing another one, Spring can close without the ERROR.
+    for _ in range(ATTEMPTS):
+        with visit(url) as visitor, suppress(ConnectionClosed):
+            visitor.send(f"SUBSCRIBE\nid:0\n{headers}\nreceipt:0\n\n\0")
+            return expect(visitor, "ERROR")
+    sys.exit(f"{ATTEMPTS} sessions ended without an ERROR for {headers!r}")
+
+
 def check_access(url: str, destination: str) -> None:
     """Checks that the application refuses other destinations and headers than those that it lists."""
     inbox = f"destination:/user{destination}"
@@ -47,13 +59,8 @@ def check_access(url: str, destination: str) -> None:
         "destination:/topic/news\nprefetch-count:1",
     ]
     for headers in refused:
-        with visit(url) as visitor:
-            # If it refuses a frame while it is still writing CONNECTED, Spring can close without the ERROR.
-            visitor.send("SUBSCRIBE\nid:1\ndestination:/topic/news\nreceipt:1\n\n\0")
-            expect(visitor, "RECEIPT")
-            visitor.send(f"SUBSCRIBE\nid:0\n{headers}\nreceipt:0\n\n\0")
-            if REFUSAL not in (error := expect(visitor, "ERROR")):
-                sys.exit(f"expected the application to refuse {headers!r}, got {error!r}")
+        if REFUSAL not in (error := refusal_of(url, headers)):
+            sys.exit(f"expected the application to refuse {headers!r}, got {error!r}")
 
     # The topic itself is allowed, and so are all four headers.
     with visit(url) as visitor:
