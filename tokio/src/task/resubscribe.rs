@@ -104,19 +104,19 @@ impl Resubscribes {
         self.turns.front().copied()
     }
 
+    pub(super) fn takes_turns(&self, key: Key) -> bool {
+        self.refused_since.contains_key(&key)
+    }
+
     /// Records a refusal that may be temporary. Returns whether to try again.
-    ///
-    /// `is_suspect` is whether it may have been the refusal of another frame. The subscription then
-    /// gets one turn even if the timeout is zero.
-    pub(super) fn refused(&mut self, key: Key, is_suspect: bool, now: Instant) -> bool {
-        let is_first = !self.refused_since.contains_key(&key);
-        if !is_first {
+    pub(super) fn refused(&mut self, key: Key, now: Instant) -> bool {
+        if self.refused_since.contains_key(&key) {
             self.turns.retain(|other| *other != key);
         }
         self.turns.push_back(key);
         self.next_retry = None;
         let since = *self.refused_since.entry(key).or_insert(now);
-        now - since < self.timeout || (is_first && is_suspect)
+        now - since < self.timeout
     }
 
     /// Forgets the refusals of a subscription that was confirmed or has ended. If it was being

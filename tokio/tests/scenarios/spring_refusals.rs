@@ -120,6 +120,21 @@ async fn each_suspect_gets_a_turn_with_a_timeout_of_zero() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn turns_after_an_outage_start_without_its_back_off() {
+    let (client, mut peer, mut connection) = start_as(spring(), RABBITMQ).await;
+    let _refused = connection.confirm_subscribe(client.subscribe("/secret")).await;
+    let allowed = connection.confirm_subscribe(client.subscribe("/a")).await;
+    drop(connection);
+    for _ in 0..10 {
+        drop(peer.stream().await);
+    }
+    tokio::spawn(serve(peer, STOCK));
+    client.watch().wait_for(|state| state.sessions == 2).await.unwrap();
+    sleep(secs(2)).await;
+    assert_eq!(allowed.status(), SubscriptionStatus::Active);
+}
+
 /// Spring's simple broker sends no receipts, so the turn of a quiet subscription would never end.
 #[tokio::test(start_paused = true)]
 async fn subscriptions_take_no_turns_on_a_server_without_receipts() {
