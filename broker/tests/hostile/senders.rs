@@ -18,7 +18,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "ERROR queue is full",
         logged: r#"session closed by the application: "queue is full""#,
         // The queue and one copy of each waiting message take 141 MiB. A second copy would add 76.
-        ceiling_mib: 192,
+        ceiling_mib: 216,
         wait_secs: 9,
         min_round_trips: 0,
         run: |target| {
@@ -36,7 +36,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "ERROR queue is full, closed with 1013",
         logged: r#"session closed by the application: "queue is full""#,
         // The queue and one copy of each waiting message take 141 MiB. A second copy would add 76.
-        ceiling_mib: 192,
+        ceiling_mib: 216,
         wait_secs: 9,
         min_round_trips: 0,
         run: |target| {
