@@ -48,6 +48,10 @@ impl Closing {
         Self { code, reason: reason.collect() }
     }
 
+    pub(super) fn is_shutdown(&self) -> bool {
+        self.code == CloseCode::Away
+    }
+
     pub(super) fn frame(&self) -> CloseFrame {
         CloseFrame { code: self.code, reason: self.reason.as_str().into() }
     }

@@ -193,13 +193,30 @@ impl WebSocket {
         if !is_due || !matches!(self.socket.poll_flush_unpin(context), Poll::Ready(Ok(()))) {
             return Ok(false);
         }
+        self.replace_instance()?;
+        Ok(true)
+    }
+
+    /// Moves the stream to a new tungstenite instance, and discards what the old one has buffered.
+    fn replace_instance(&mut self) -> io::Result<()> {
         let stream = mem::take(self.socket.get_mut());
         let config = *self.socket.get_config();
         // Without a handshake the constructor does no I/O and completes at once.
         let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config));
         self.socket = socket.now_or_never().ok_or(ErrorKind::WouldBlock)?;
         self.traffic = 0;
-        Ok(true)
+        Ok(())
+    }
+
+    /// Replaces the echo that tungstenite has queued for the peer's Close with our own Close.
+    fn replace_echo(&mut self) -> io::Result<()> {
+        self.replace_instance()?;
+        self.send_close()
+    }
+
+    fn send_close(&mut self) -> io::Result<()> {
+        let close = Message::Close(self.closing.as_ref().map(Closing::frame));
+        self.socket.start_send_unpin(close).map_err(io::Error::other)
     }
 
     fn receive(
@@ -244,6 +261,11 @@ impl Transport for WebSocket {
         if self.input == Input::Faulty {
             return self.poll_skip(context);
         }
+        // Replacing an echo would also discard a buffered fragment or pong. This is checked before the
+        // read, because a later flush would write the echo.
+        let can_replace_echo = self.closing.is_some()
+            && !self.has_sent_close
+            && matches!(self.socket.poll_flush_unpin(context), Poll::Ready(Ok(())));
         self.socket.get_mut().is_reading = true;
         let message = self.socket.poll_next_unpin(context);
         self.socket.get_mut().is_reading = false;
@@ -269,8 +291,12 @@ impl Transport for WebSocket {
                 let is_activity = has_new_data || self.socket.get_ref().is_between_messages();
                 Ok(if is_activity { Received::Partial } else { Received::Data })
             }
-            Some(Ok(Message::Close(_))) => {
+            Some(Ok(Message::Close(frame))) => {
                 self.input = Input::Closed;
+                // A browser reports an echo without a code as 1005, which can look like a lost connection.
+                if frame.is_none() && can_replace_echo {
+                    self.replace_echo()?;
+                }
                 // tungstenite has queued the reply. If this blocks, `poll_close` or
                 // `flush_close_reply` tries again.
                 let _ = self.socket.poll_flush_unpin(context);
@@ -304,15 +330,16 @@ impl Transport for WebSocket {
     }
 
     fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.input == Input::Open {
+        // Some clients keep sending after an ERROR until the Close arrives, and those messages are lost.
+        let is_shutdown = self.closing.as_ref().is_some_and(Closing::is_shutdown);
+        if self.input == Input::Open && !is_shutdown {
             let delay = self.close_delay.get_or_insert_with(|| Box::pin(sleep(CLOSE_DELAY)));
             ready!(delay.as_mut().poll(context));
         }
         let needs_close = !self.has_sent_close && self.input != Input::Closed;
         self.has_sent_close = true;
         if needs_close {
-            let close = Message::Close(self.closing.as_ref().map(Closing::frame));
-            self.socket.start_send_unpin(close).map_err(io::Error::other)?;
+            self.send_close()?;
         }
         ready!(self.socket.poll_flush_unpin(context)).map_err(io::Error::other)?;
         if self.input == Input::Faulty {

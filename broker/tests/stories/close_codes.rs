@@ -340,10 +340,49 @@ async fn client_that_closes_after_the_last_frame_gets_its_own_code() {
             let mut socket = open(&broker).await;
             socket.send(request).await;
             assert!(socket.text().await.starts_with(last_frame));
-            socket.raw(&frame(FIN | CLOSE, &4000_u16.to_be_bytes())).await;
-            let Some(Message::Close(Some(close))) = socket.next().await else { panic!("no Close") };
-            answers.push(u16::from(close.code));
+            answers.push(close_with(&mut socket, &4000_u16.to_be_bytes()).await.unwrap());
         }
-        assert!(answers.contains(&4000), "{answers:?}");
+        assert!(answers.iter().any(|code| code == "4000"), "{answers:?}");
     }
+}
+
+/// Sends a Close with this payload, and returns the code of the broker's Close.
+async fn close_with(socket: &mut Socket, payload: &[u8]) -> Option<String> {
+    socket.raw(&frame(FIN | CLOSE, payload)).await;
+    let Some(Message::Close(close)) = socket.next().await else { panic!("no Close") };
+    close.map(|close| close.code.to_string())
+}
+
+/// stomp.js closes in this way.
+#[tokio::test]
+async fn client_that_closes_without_a_code_after_the_last_frame_gets_the_brokers() {
+    let broker = start().await;
+    for (request, last_frame, code) in LAST_REQUESTS {
+        let mut socket = open(&broker).await;
+        socket.send(request).await;
+        assert!(socket.text().await.starts_with(last_frame));
+        assert_eq!(close_with(&mut socket, b"").await.as_deref(), Some(code));
+    }
+}
+
+/// Before a login the broker reads one message at a time, so this Close is its first input after
+/// the session has ended.
+#[tokio::test]
+async fn close_without_a_code_before_the_wait_gets_the_brokers() {
+    let broker = start().await;
+    let mut socket = Socket::open(broker.ws, &[]).await;
+    socket.raw(&[frame(FIN | TEXT, b"WRONG\n\n\0"), frame(FIN | CLOSE, b"")].concat()).await;
+    assert_eq!(read_to_end(&mut socket).await.last().unwrap(), "1002");
+}
+
+/// The broker shares this thread, so it sees the client's Close first only if it waits for it.
+#[tokio::test]
+async fn broker_does_not_wait_for_the_clients_close_at_a_shutdown() {
+    let mut broker = start().await;
+    let mut socket = open(&broker).await;
+    broker.shut_down();
+    assert!(socket.text().await.starts_with("ERROR"));
+    assert_eq!(close_with(&mut socket, &4000_u16.to_be_bytes()).await.as_deref(), Some("1001"));
+    drop(socket);
+    broker.join().await;
 }

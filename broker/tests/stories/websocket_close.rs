@@ -23,15 +23,19 @@ use crate::websocket_pings::start;
 struct Unread {
     body_lens: &'static [usize],
     pongs: usize,
+    /// Whether a DISCONNECT has ended the session by then.
+    has_ended: bool,
 }
 
 /// A body of up to 256 KiB is one fragment. A second one of 16 MiB fills the session's outbox, which
 /// then decodes no request.
-const CASES: [Unread; 4] = [
-    Unread { body_lens: &[256 << 10], pongs: 0 },
-    Unread { body_lens: &[(256 << 10) + 1], pongs: 0 },
-    Unread { body_lens: &[1 << 20, 16 << 20], pongs: 0 },
-    Unread { body_lens: &[1], pongs: 5000 },
+const CASES: [Unread; 6] = [
+    Unread { body_lens: &[256 << 10], pongs: 0, has_ended: false },
+    Unread { body_lens: &[(256 << 10) + 1], pongs: 0, has_ended: false },
+    Unread { body_lens: &[1 << 20, 16 << 20], pongs: 0, has_ended: false },
+    Unread { body_lens: &[1], pongs: 5000, has_ended: false },
+    Unread { body_lens: &[256 << 10], pongs: 0, has_ended: true },
+    Unread { body_lens: &[1], pongs: 5000, has_ended: true },
 ];
 
 async fn connect_with_small_buffer(address: SocketAddr) -> TcpStream {
@@ -61,6 +65,10 @@ async fn check_close(tcp: SocketAddr, stream: impl AsyncRead + AsyncWrite + Unpi
     // Let the broker fill the connection.
     sleep(QUIET).await;
     socket.feed("SEND\ndestination:/queue/b\nreceipt:r\n\nlast\0".into()).await.unwrap();
+    if unread.has_ended {
+        socket.send("DISCONNECT\n\n\0".into()).await.unwrap();
+        sleep(QUIET).await;
+    }
     socket.send(Message::Close(None)).await.unwrap();
 
     // Neither the unacknowledged message nor the last SEND waits for the client to read.

@@ -132,11 +132,14 @@ async function stompjsStory({ Client, Versions, socket, offered, queue, report, 
   }
 
   // It asks for a receipt by itself, and closes the socket when it is there.
-  client.onWebSocketClose = () => {};
+  let closeCode;
+  client.onWebSocketClose = (event) => (closeCode = event.code);
   let confirmedEnd = false;
   client.onDisconnect = () => (confirmedEnd = true);
   await inTime(client.deactivate(), 'end');
   equal(confirmedEnd, true);
+  // It sends no code, and an application can take any other than 1000 for a lost connection.
+  equal(closeCode, 1000);
   ok('disconnect');
 }
 
