@@ -60,7 +60,9 @@ impl Config {
     /// # Errors
     ///
     /// Fails once each address has failed, unless the client [waits for the
-    /// broker](Config::wait_for_broker).
+    /// broker](Config::wait_for_broker). The error is that of the last attempt. If waiting could cure
+    /// that one, you get the first error that it cannot cure instead, if there was one, such as a refused
+    /// login.
     pub async fn connect(self) -> Result<Client, ConnectError> {
         let (reply, connected) = oneshot::channel();
         // Dropping this future drops the only client handle, which ends the connection task.

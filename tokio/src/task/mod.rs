@@ -120,6 +120,8 @@ async fn run(mut pump: Pump, config: Config) {
     let mut waits = 0_u32;
     let mut short_sessions = 0;
     let mut had_session = false;
+    // The first error of `connect` that waiting cannot cure. An address that is down must not hide it.
+    let mut permanent_error = None;
     for address in config.addresses.iter().cycle() {
         pump.lock().state.reporter.address = address.to_string();
         let result = attempt(&mut pump, &config, address, &mut Candidates::default()).await;
@@ -141,14 +143,24 @@ async fn run(mut pump: Pump, config: Config) {
             }
             Ok(Progress::Delivery | Progress::None) => {}
             Err(error) => {
-                let keeps_waiting =
-                    config.waits_for_broker && !gives_up && is_transient(&error, &config.peer);
+                let is_permanent = !is_transient(&error, &config.peer);
+                let keeps_waiting = config.waits_for_broker && !gives_up && !is_permanent;
                 let reporter = &mut pump.lock().state.reporter;
                 if has_tried_all && !keeps_waiting {
                     if let Some(reply) = reporter.connect_reply.take() {
+                        let error = match permanent_error {
+                            Some(earlier) if !is_permanent => {
+                                reporter.reclaim(earlier).unwrap_or(error)
+                            }
+                            _ => error,
+                        };
                         let _ = reply.send(Err(error));
                         return;
                     }
+                }
+                let error = Arc::new(error);
+                if is_permanent && reporter.connect_reply.is_some() {
+                    permanent_error.get_or_insert_with(|| Arc::clone(&error));
                 }
                 reporter.attempt_failed(failed, error);
             }

@@ -79,13 +79,21 @@ impl Reporter {
         }
     }
 
-    pub(super) fn attempt_failed(&self, attempt: u32, error: ConnectError) {
+    pub(super) fn attempt_failed(&self, attempt: u32, error: Arc<ConnectError>) {
         let address = self.address.clone();
-        let error = Arc::new(error);
         warn!(broker = address, %error, attempt, "cannot connect");
         let failure = Failure::Connect { address, error: Arc::clone(&error) };
         self.state.send_modify(|state| state.last_error = Some(failure));
         let _ = self.events.send(ConnectionEvent::ConnectFailed { attempt, error });
+    }
+
+    /// Takes back the error of a failed attempt, which cannot be cloned. Until `connect` returns, the
+    /// application has no handle, so only the state can share it.
+    pub(super) fn reclaim(&self, error: Arc<ConnectError>) -> Option<ConnectError> {
+        self.state.send_modify(|state| state.last_error = None);
+        let error = Arc::into_inner(error);
+        debug_assert!(error.is_some(), "an error is shared before `connect` has returned");
+        error
     }
 
     pub(super) fn session_failed(&self, reason: &CloseReason, io: Option<io::Error>) {

@@ -14,6 +14,7 @@ use stomp_tokio::{
     Backoff, Config, ConnectError, ConnectionEvent, Credentials, HeartBeat, SendError, State,
     Status,
 };
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::peer::{Peer, config, header, run_until_idle, secs, start, within_a_second};
@@ -73,6 +74,79 @@ async fn a_refused_login_fails_at_once_and_hides_the_passcode() {
     assert!(matches!(error, ConnectError::Refused(_)), "{error}");
     assert!(error.to_string().contains("Access refused") && error.source().is_some(), "{error}");
     assert!(!format!("{error} {error:?}").contains("hush"));
+}
+
+/// Returns a configuration with these hosts, and the list of its attempts. Each host behaves as its name suggests.
+fn with_hosts(hosts: &str) -> (Config, Arc<Mutex<Vec<String>>>) {
+    let mut addresses = hosts.split(' ').map(|host| format!("stomp://{host}").parse().unwrap());
+    let first = Config::new(addresses.next().unwrap());
+    let attempts = Arc::new(Mutex::new(Vec::new()));
+    let log = Arc::clone(&attempts);
+    let config = addresses.fold(first, Config::or).connector(move |address| {
+        log.lock().unwrap().push(address.host().to_owned());
+        async move {
+            let answer = match address.host() {
+                "down" => return Err(io::ErrorKind::ConnectionRefused.into()),
+                "untrusted" => return Err(io::Error::new(io::ErrorKind::InvalidData, "issuer")),
+                "refusing" => "ERROR\nmessage:Bad CONNECT\n\n\0",
+                "stopping" => "ERROR\nmessage:broker is shutting down\n\n\0",
+                "web" => "HTTP/1.1 400 Bad Request\r\n\r\n",
+                "healthy" => "CONNECTED\nversion:1.2\n\n\0",
+                _ => "",
+            };
+            let (mut broker_end, client_end) = tokio::io::duplex(4096);
+            tokio::spawn(async move {
+                broker_end.write_all(answer.as_bytes()).await?;
+                broker_end.read_to_end(&mut Vec::new()).await
+            });
+            Ok(client_end)
+        }
+    });
+    (config, attempts)
+}
+
+#[tokio::test(start_paused = true)]
+async fn connect_prefers_an_error_that_waiting_cannot_cure() {
+    for (hosts, cause) in [
+        ("refusing down", "Bad CONNECT"),
+        ("refusing silent", "Bad CONNECT"),
+        ("refusing stopping", "Bad CONNECT"),
+        ("down refusing down down", "Bad CONNECT"),
+        ("untrusted down", "issuer"),
+        ("web refusing down", "HTTP"),
+        // Otherwise the error is the last one.
+        ("down refusing", "Bad CONNECT"),
+        ("web refusing", "Bad CONNECT"),
+        ("stopping down", "connection refused"),
+    ] {
+        let (config, attempts) = with_hosts(hosts);
+        let error = config.connect().await.unwrap_err();
+        assert!(error.to_string().contains(cause), "{hosts}: {error}");
+        assert!(error.source().is_some(), "{hosts}: {error}");
+        assert_eq!(attempts.lock().unwrap().join(" "), hosts);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn connect_names_a_refused_login_when_it_stops_waiting() {
+    for (max_attempts, expected) in [(Some(2), "refusing down"), (None, "refusing down refusing")] {
+        let (config, attempts) = with_hosts("refusing down");
+        let backoff = Backoff { max_attempts, ..Backoff::default() };
+        let error = config.wait_for_broker(true).backoff(backoff).connect().await.unwrap_err();
+        assert!(error.to_string().contains("Bad CONNECT"), "{error}");
+        assert_eq!(attempts.lock().unwrap().join(" "), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_error_is_the_latest_one_if_a_later_address_accepts() {
+    for (hosts, cause) in
+        [("refusing healthy", "Bad CONNECT"), ("refusing down healthy", "connection refused")]
+    {
+        let client = with_hosts(hosts).0.connect().await.unwrap();
+        let failure = client.state().last_error.unwrap();
+        assert!(failure.to_string().contains(cause), "{hosts}: {failure}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
