@@ -12,6 +12,10 @@ use tokio::time::Instant;
 use super::call::Key;
 use crate::backoff::Backoff;
 
+/// How long an unanswered SUBSCRIBE delays the turns on Spring. Spring refuses a frame at once, but a
+/// controller that returns nothing never answers.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
 pub(super) struct Resubscribes {
     backoff: Backoff,
     timeout: Duration,
@@ -102,6 +106,11 @@ impl Resubscribes {
         }
         self.retry = Retry::Pending;
         self.turns.front().copied()
+    }
+
+    /// Returns when a resubscribe that is queued now counts as accepted without an answer, if ever.
+    pub(super) fn answer_deadline(&self, now: Instant) -> Option<Instant> {
+        if self.retries_alone && !self.turns.is_empty() { Some(now + ANSWER_TIMEOUT) } else { None }
     }
 
     pub(super) fn takes_turns(&self, key: Key) -> bool {

@@ -1,10 +1,12 @@
 //! Frames that an interceptor of the Spring application refuses.
 
 use core::pin::pin;
+use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use core::time::Duration;
+use std::sync::Arc;
 
 use futures_util::{SinkExt, StreamExt};
-use stomp_tokio::{Client, Config, SendError, Subscription, SubscriptionStatus};
+use stomp_tokio::{Client, Config, EndReason, SendError, Subscription, SubscriptionStatus};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::client_async;
@@ -92,6 +94,32 @@ fn allowed_subscription_survives_a_resubscribe_timeout_of_zero() {
         let mut allowed = [(f.queue.clone(), client.subscribe(&f.queue).await.unwrap())];
         f.cut(&client).await;
         assert!(refused.next().await.is_none());
+        ensure_all_continue(f, &mut allowed).await
+    });
+}
+
+/// After the reconnect the controller returns nothing, so nothing answers its SUBSCRIBE.
+#[test]
+#[ignore = "needs STOMP_SPRING_RELAY"]
+fn unanswered_subscription_blocks_no_turn() {
+    run_only(&[Relay], async |f| {
+        let client = f.client().await;
+        let is_silent = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&is_silent);
+        let subscribe = client
+            .subscribe("/app/portfolio")
+            .headers_from(move || vec![("silent".to_owned(), flag.load(Relaxed).to_string())]);
+        let silent = subscribe.await.unwrap();
+        is_silent.store(true, Relaxed);
+        let mut allowed = [(f.queue.clone(), client.subscribe(&f.queue).await.unwrap())];
+        let mut refused = subscribe_until_reconnect(f, &client).await;
+        f.cut(&client).await;
+
+        let end = timeout(Duration::from_secs(40), refused.next()).await;
+        ensure(end.is_ok(), "the refused subscription gets no turn", refused.status())?;
+        let reason = refused.end_reason();
+        ensure(matches!(reason, Some(EndReason::Rejected { .. })), "expected Rejected", reason)?;
+        ensure(silent.end_reason().is_none(), "the unanswered one has ended", silent.status())?;
         ensure_all_continue(f, &mut allowed).await
     });
 }

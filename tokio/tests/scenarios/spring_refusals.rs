@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use futures_util::future::join_all;
+use stomp_tokio::proto::codec::Limits;
 use stomp_tokio::{
     Client, Config, EndReason, Error, ErrorClass, Profile, Resend, SendError, Subscription,
     SubscriptionStatus,
@@ -19,7 +20,7 @@ fn spring() -> Config {
 }
 
 /// Subscribes to these destinations and cuts the connection. From then on, the server refuses each
-/// destination that starts with `/secret`.
+/// destination that starts with `/secret`, and does not answer `/silent`.
 async fn restore(
     config: Config,
     destinations: &[&str],
@@ -55,7 +56,7 @@ async fn serve(mut peer: Peer, error: &str) {
             connection.write(&format!("ERROR\nmessage:{error}\n\n\0")).await;
             receipts.clear();
             connection = peer.accept_as(RABBITMQ).await;
-        } else {
+        } else if !frame.contains("destination:/silent") {
             receipts.extend(header(&frame, "receipt").map(str::to_owned));
         }
     }
@@ -237,4 +238,85 @@ async fn subscription_among_sends_without_receipts_is_retried_until_its_timeout(
     assert!((20..25).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
     assert_eq!(subscriptions[1].end_reason(), Some(EndReason::NotRenewed));
     assert_eq!(subscriptions[0].end_reason(), None);
+}
+
+fn is_active(subscription: &Subscription) -> bool {
+    subscription.status() == SubscriptionStatus::Active
+}
+
+/// `/silent` first has a turn of its own, and in the next session the turn of `/b` waits for it.
+#[tokio::test(start_paused = true)]
+async fn unanswered_subscription_delays_the_turns_by_10_s_in_each_session() {
+    for config in [spring(), config()] {
+        let (client, subscriptions) =
+            restore(config, &["/silent", "/a", "/secret", "/b"], STOCK).await;
+        let [silent, a, refused, b] = &subscriptions[..] else { unreachable!() };
+        sleep(secs(10)).await;
+        assert!(!subscriptions.iter().any(is_active), "{subscriptions:?}");
+        sleep(secs(10)).await;
+        assert!(is_active(a) && is_rejected(refused) && !is_active(b), "{subscriptions:?}");
+        sleep(secs(2)).await;
+        assert!([silent, a, b].into_iter().all(is_active), "{subscriptions:?}");
+        assert_eq!(client.state().sessions, 4);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_subscription_remains_a_possible_cause_of_a_refusal() {
+    let config = spring().resubscribe_timeout(secs(30));
+    let (_client, subscriptions) = restore(config, &["/silent", "/secret"], STOCK).await;
+    sleep(secs(60)).await;
+    assert_eq!(subscriptions[0].end_reason(), None);
+    assert_eq!(subscriptions[1].end_reason(), Some(EndReason::NotRenewed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_subscription_stays_unconfirmed_without_springs_turns() {
+    let temporary = config().classify_errors(|_| Some(ErrorClass::TemporaryRefusal));
+    for (config, names, error) in [
+        (spring(), &["/silent"][..], STOCK),
+        (temporary, &["/secret", "/silent"], "resource_locked"),
+    ] {
+        let (_client, subscriptions) = restore(config, names, error).await;
+        for _ in 0..120 {
+            sleep(secs(1)).await;
+            assert!(!subscriptions.iter().any(is_active), "{subscriptions:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn turn_that_waits_for_capacity_is_sent_later() {
+    let limits = Limits { max_outbox_len: 1000, ..Limits::CLIENT };
+    let (client, mut peer, mut connection) = start_as(spring().limits(limits), RABBITMQ).await;
+    let first = connection.confirm_subscribe(client.subscribe("/a")).await;
+    let second = connection.confirm_subscribe(client.subscribe("/b")).await;
+    drop(connection);
+    let mut connection = peer.accept_as(RABBITMQ).await;
+    connection.frame().await;
+    connection.write(&format!("ERROR\nmessage:{STOCK}\n\n\0")).await;
+
+    // The first turn gets no answer, and a message fills the outbox before the second begins.
+    let mut connection = peer.accept_as(RABBITMQ).await;
+    assert_eq!(header(&connection.frame().await, "destination"), Some("/a"));
+    client.send("/large").body("x".repeat(50_000)).no_receipt().await.unwrap();
+    sleep(secs(25)).await;
+    assert!(is_active(&first) && !is_active(&second), "{first:?} {second:?}");
+
+    assert_eq!(header(&connection.frame().await, "destination"), Some("/large"));
+    assert_eq!(header(&connection.frame().await, "destination"), Some("/b"));
+    sleep(secs(9)).await;
+    assert!(!is_active(&second));
+    sleep(secs(2)).await;
+    assert!(is_active(&second));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_subscriptions_do_not_use_up_the_pending_receipts() {
+    let limits = Limits { max_pending_receipts: 2, ..Limits::CLIENT };
+    let names = ["/silent", "/secret", "/silent", "/silent", "/a"];
+    let (client, subscriptions) = restore(spring().limits(limits), &names, STOCK).await;
+    sleep(secs(60)).await;
+    assert!(is_rejected(&subscriptions[1]), "{subscriptions:?}");
+    assert!(client.state().sessions <= 5, "{:?}", client.state());
 }

@@ -154,6 +154,8 @@ impl ClientState {
         loop {
             let Some(call) = self.ledger.ready().next() else { break };
             let key = call.key;
+            let deadline =
+                if call.is_resubscribe() { self.resubscribes.answer_deadline(now) } else { None };
             if let Operation::Subscribe(options) = &call.operation {
                 let id = options.id.clone();
                 // An ended subscription may be needed to stay within `max_subscriptions`.
@@ -167,7 +169,12 @@ impl ClientState {
             }
             match self.try_queue(None, now) {
                 Attempt::Blocked => break,
-                Attempt::Pending(receipt, end) => self.ledger.set_pending(key, receipt, end),
+                Attempt::Pending(receipt, end) => {
+                    self.ledger.set_pending(key, receipt, end);
+                    if let Some(deadline) = deadline {
+                        self.ledger.set_deadline(key, deadline);
+                    }
+                }
                 Attempt::Done(result) => {
                     if let Some(call) = self.ledger.remove(key) {
                         self.finish(call, result);

@@ -12,6 +12,7 @@ import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.event.EventListener;
 import org.springframework.messaging.Message;
 import org.springframework.messaging.MessageChannel;
+import org.springframework.messaging.handler.annotation.Header;
 import org.springframework.messaging.handler.annotation.MessageMapping;
 import org.springframework.messaging.handler.annotation.SendTo;
 import org.springframework.messaging.simp.SimpMessageHeaderAccessor;
@@ -121,6 +122,11 @@ public class Application implements WebSocketMessageBrokerConfigurer {
         @SubscribeMapping("/snapshot")
         public String replyToSubscribe() {
             return "all so far";
+        }
+
+        @SubscribeMapping("/portfolio")
+        public String replyUnlessSilent(@Header("silent") boolean isSilent) {
+            return isSilent ? null : "shares";
         }
     }
 }
