@@ -35,7 +35,7 @@ use std::sync::Arc;
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
 use stomp_test::peer::ClosedPort;
-use stomp_tokio::{Backoff, Client, Config, ConnectionEvent, SendError, testing};
+use stomp_tokio::{Backoff, Client, Config, ConnectionEvent, Profile, SendError, testing};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional, duplex};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
@@ -286,6 +286,16 @@ async fn the_worker_moves_a_job_with_a_rejected_result_or_exits_without_losing_i
     assert!(with_timeout(worker).await.unwrap().is_err());
     sleep(Duration::from_secs(1)).await;
     assert_eq!([broker.waiting("/queue/jobs.failed"), broker.waiting("/queue/jobs")], [1, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_worker_waits_for_its_receipt_although_the_configuration_has_none() {
+    let broker = testing::Broker::strict();
+    broker.refuse("/queue/results");
+    broker.put("/queue/jobs", "job");
+    tokio::spawn(worker::work(broker.config().profile(Profile::Spring)));
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!([broker.waiting("/queue/jobs.failed"), broker.waiting("/queue/jobs")], [1, 0]);
 }
 
 fn url(server: &str) -> String {
