@@ -71,6 +71,7 @@ pub mod testing;
 ///
 #[doc = include_str!("guide/guide.md")]
 pub mod guide {
+    /// [a-durable-subscription-misses-messages]: crate::guide::pitfalls#a-durable-subscription-misses-messages
     /// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack
     /// [a-queue-behaves-like-a-topic]: crate::guide::pitfalls#a-queue-behaves-like-a-topic
     /// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
@@ -81,6 +82,7 @@ pub mod guide {
     /// [ending-a-subscription-without-receiving-another-job]: crate::guide::pitfalls#ending-a-subscription-without-receiving-another-job
     /// [messages-are-reordered-or-the-first-reply-is-missed]: crate::guide::pitfalls#messages-are-reordered-or-the-first-reply-is-missed
     /// [pitfalls-page]: crate::guide::pitfalls
+    /// [spring-disconnects-a-slow-subscriber]: crate::guide::pitfalls#spring-disconnects-a-slow-subscriber
     /// [spring-refuses-a-frame-after-the-call-has-succeeded]: crate::guide::pitfalls#spring-refuses-a-frame-after-the-call-has-succeeded
     /// [transactions-fill-activemqs-heap]: crate::guide::pitfalls#transactions-fill-activemqs-heap
     ///

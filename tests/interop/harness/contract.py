@@ -43,7 +43,7 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
     """Starts Spring and Artemis. Yields the environment variables that name all servers."""
     with (
         artemis(folder, ports) as acceptors,
-        # Boot then supplies an executor, which must not replace those that keep the order.
+        # Boot then supplies an executor, which must not replace the one that keeps the order.
         spring(folder, ports.take(), **{"spring.task.execution.mode": "force"}) as simple,
         spring(folder, ports.take(), **{"unsafe-order": "true"}) as unsafe_order,
         spring(folder, ports.take(), relay=rabbit.tcp) as relay,

@@ -4,9 +4,10 @@ use core::time::Duration;
 
 use stomp_proto::Version;
 use stomp_tokio::AckMode::ClientIndividual;
-use stomp_tokio::{Client, ContentLength, ErrorClass};
+use stomp_tokio::{Client, ContentLength, ErrorClass, Subscription};
+use tokio::time::{sleep, timeout};
 
-use crate::fixture::{Fixture, Verdict, ensure, fill};
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message, fill};
 use crate::network::{Network, Upstream};
 use crate::raw::{Answer, RawSession};
 use crate::reconnecting::subscribe_until_reconnect;
@@ -117,29 +118,116 @@ fn any_frame_that_names_the_queue_of_a_topic_as_anycast_breaks_the_topic() {
     }
 }
 
+/// Creates the reply queue of a JMS requester, and returns a session that reads it.
+async fn jms_requester(f: &Fixture, name: &str, scheme: &str, kind: &str) -> RawSession {
+    let is_temporary = scheme.starts_with("temp-");
+    let queue = format!(
+        r#"{{"name":"{name}","routing-type":"{kind}","temporary":{is_temporary},"durable":false,"auto-create-address":true}}"#
+    );
+    let mut requester = RawSession::connect(f, Version::V1_2).await;
+    let create = "SEND\ndestination:activemq.management\n_AMQ_ResourceName:broker\n_AMQ_OperationName:createQueue";
+    assert_eq!(requester.request(create, &format!("[{queue:?}]")).await, Answer::Receipt);
+    let subscribe = format!("SUBSCRIBE\nid:s\ndestination:{name}\nsubscription-type:{kind}");
+    requester.confirm(&subscribe).await;
+    requester
+}
+
+/// Sends a reply on a new connection, as a service that has restarted. Returns whether it arrives.
+async fn reply_arrives(requester: &mut RawSession, variable: &str, head: &str) -> bool {
+    let network = acceptor(variable);
+    let mut service = RawSession::connect_through(&network, Version::V1_2).await;
+    assert_eq!(service.request(head, "reply").await, Answer::Receipt);
+    let has_arrived = timeout(QUIET * 10, requester.next_body()).await.is_ok();
+    service.disconnect().await.unwrap();
+    // Artemis cleans up after it has confirmed DISCONNECT.
+    sleep(QUIET).await;
+    has_arrived
+}
+
 #[test]
 #[ignore = "needs STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST and STOMP_ARTEMIS_JMS"]
-fn reply_to_a_jms_name_arrives_only_without_its_scheme_or_with_that_prefix() {
+fn replies_to_a_jms_name_need_a_type_instead_of_its_scheme_or_that_prefix() {
     for scheme in ["queue", "temp-queue", "topic", "temp-topic"] {
         let kind = if scheme.ends_with("queue") { "ANYCAST" } else { "MULTICAST" };
-        for (variable, expected) in [(STOCK, "stripped"), (JMS, "unchanged")] {
-            run_over_tcp(&[Artemis], async |f| {
-                let name = f.queue.replace("/queue/", "");
-                let mut requester = RawSession::connect(f, Version::V1_2).await;
-                let subscribe = format!("SUBSCRIBE\nid:s\ndestination:{name}");
-                requester.confirm(&format!("{subscribe}\nsubscription-type:{kind}")).await;
+        run_over_tcp(&[Artemis], async |f| {
+            let name = f.queue.replace("/queue/", "");
+            let mut requester = jms_requester(f, &name, scheme, kind).await;
+            let unchanged = format!("SEND\ndestination:{scheme}\\c//{name}");
+            let typed = format!("SEND\ndestination:{name}\ndestination-type:{kind}");
+            for (variable, head, expected) in [
+                (STOCK, &typed, true),
+                ("STOMP_ARTEMIS", &typed, true),
+                (JMS, &unchanged, true),
+                (STOCK, &typed, true),
+                (STOCK, &unchanged, false),
+            ] {
+                let has_arrived = reply_arrives(&mut requester, variable, head).await;
+                ensure(has_arrived == expected, &format!("{head:?} on {variable}"), has_arrived)?;
+            }
+            Ok(())
+        });
+    }
+}
 
-                let network = acceptor(variable);
-                let mut service = RawSession::connect_through(&network, Version::V1_2).await;
-                let replies = [(format!("{scheme}\\c//{name}"), "unchanged"), (name, "stripped")];
-                for (destination, body) in replies {
-                    let send = format!("SEND\ndestination:{destination}");
-                    assert_eq!(service.request(&send, body).await, Answer::Receipt);
-                }
-                let first = requester.next_body().await;
-                ensure(first == expected, &format!("{scheme} on {variable}"), first)
-            });
-        }
+#[test]
+#[ignore = "needs STOMP_ARTEMIS and STOMP_ARTEMIS_MULTICAST"]
+fn reply_without_a_type_deletes_a_temporary_queue() {
+    run_over_tcp(&[Artemis], async |f| {
+        let name = f.queue.replace("/queue/", "");
+        let mut requester = jms_requester(f, &name, "temp-queue", "ANYCAST").await;
+        let head = format!("SEND\ndestination:{name}");
+        let first = reply_arrives(&mut requester, STOCK, &head).await;
+        let second = reply_arrives(&mut requester, STOCK, &head).await;
+        ensure(first && !second, "expected only the first reply", (first, second))
+    });
+}
+
+/// The header that makes a subscription durable in the recipe for ActiveMQ.
+const NAME: &str = "activemq.subscriptionName";
+
+/// A topic, and the value of the header `region` that a subscription selects.
+type Feed<'a> = (&'a str, &'a str);
+
+async fn resume(client: &Client, name: &str, (topic, region): Feed<'_>) -> Subscription {
+    let subscribe = client.subscribe(topic).header(NAME, name);
+    subscribe.header("selector", format!("region = '{region}'")).ack_on_take().await.unwrap()
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS"]
+fn durable_subscription_needs_a_new_name_for_another_topic_or_selector() {
+    for (suffix, region) in [("-new", "north"), ("", "south")] {
+        run_over_tcp(&[Artemis], async |f| {
+            let topic = f.queue.replace("/queue/", "/topic/");
+            let (old, new) = ((&*topic, "north"), (&*format!("{topic}{suffix}"), region));
+            let sender = f.direct_client().await;
+            let publish = async |(topic, region): Feed<'_>, body: &'static str| {
+                let send = sender.send(topic).header("region", region).header("persistent", "true");
+                f.confirm(send.body(body)).await
+            };
+            let config = f.config().header("client-id", f.queue.replace("/queue/", ""));
+            let client = config.connect().await.unwrap();
+            resume(&client, "first", old).await.unsubscribe().await.unwrap();
+            f.cut(&client).await;
+
+            let mut changed = resume(&client, "first", new).await;
+            publish(new, "wanted").await?;
+            publish(old, "unwanted").await?;
+            assert_eq!(f.next(&mut changed).await?.body(), "unwanted");
+            changed.unsubscribe().await.unwrap();
+
+            let mut renamed = resume(&client, "second", new).await;
+            publish(old, "collected").await?;
+            publish(new, "wanted").await?;
+            assert_eq!(f.next(&mut renamed).await?.body(), "wanted");
+
+            // The old subscription collects messages until it is deleted.
+            let mut previous = resume(&client, "first", old).await;
+            assert_eq!(f.next(&mut previous).await?.body(), "collected");
+            previous.unsubscribe_with(&[(NAME, "first")]).await.unwrap();
+            publish(old, "dropped").await?;
+            ensure_no_message(&mut resume(&client, "first", old).await).await
+        });
     }
 }
 

@@ -155,8 +155,10 @@ pub(crate) async fn slow_job_keeps_session(f: &Fixture) -> Verdict {
     for number in 0..400 {
         client.send(&f.queue).body(padded(number, 50_000)).await.unwrap();
     }
+    // Spring ends a session whose unsent messages exceed 512 KiB.
+    let prefetch = if f.server == Server::Relay { 10 } else { 400 };
     let mut jobs =
-        client.subscribe(&f.queue).ack_mode(ClientIndividual).prefetch(400).await.unwrap();
+        client.subscribe(&f.queue).ack_mode(ClientIndividual).prefetch(prefetch).await.unwrap();
     sleep(Duration::from_secs(45)).await;
     for _ in 0..400 {
         let result = f.next(&mut jobs).await?.ack().await;

@@ -56,6 +56,8 @@ public class Application implements WebSocketMessageBrokerConfigurer {
 
     @Override
     public void configureMessageBroker(MessageBrokerRegistry registry) {
+        // One outbound thread would also keep the order, but a client that stops reading would block it.
+        registry.setPreservePublishOrder(true);
         // A client must not mistake the last two for /topic and /user.
         registry.setApplicationDestinationPrefixes("/app", "/topics", "/users");
         if (relay == null) {
@@ -70,11 +72,6 @@ public class Application implements WebSocketMessageBrokerConfigurer {
     @Override
     public void configureClientInboundChannel(ChannelRegistration channel) {
         channel.interceptors(new AccessControl()).executor(new ThreadPoolTaskExecutor());
-    }
-
-    @Override
-    public void configureClientOutboundChannel(ChannelRegistration channel) {
-        channel.executor(new ThreadPoolTaskExecutor());
     }
 
     /** Refuses a frame with `secret` as a header or in its destination, by throwing as Spring Security does. */

@@ -27,7 +27,6 @@ import org.springframework.messaging.simp.broker.BrokerAvailabilityEvent;
 import org.springframework.messaging.simp.config.ChannelRegistration;
 import org.springframework.messaging.simp.config.MessageBrokerRegistry;
 import org.springframework.messaging.support.ChannelInterceptor;
-import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.stereotype.Controller;
 import org.springframework.web.socket.WebSocketHandler;
 import org.springframework.web.socket.config.annotation.EnableWebSocketMessageBroker;
@@ -54,6 +53,7 @@ public class Notifier implements WebSocketMessageBrokerConfigurer {
 
     @Override
     public void configureMessageBroker(MessageBrokerRegistry registry) {
+        registry.setPreservePublishOrder(true);
         registry.setApplicationDestinationPrefixes("/app");
         registry.enableStompBrokerRelay("/exchange", "/topic", "/queue")
             .setRelayHost("127.0.0.1").setRelayPort(relay)
@@ -67,15 +67,9 @@ public class Notifier implements WebSocketMessageBrokerConfigurer {
         registry.addEndpoint("/ws").setHandshakeHandler(new Login());
     }
 
-    // A new ThreadPoolTaskExecutor has one thread, which keeps the frames of a visitor in order.
     @Override
     public void configureClientInboundChannel(ChannelRegistration channel) {
-        channel.interceptors(new AccessControl(), new Notifications()).executor(new ThreadPoolTaskExecutor());
-    }
-
-    @Override
-    public void configureClientOutboundChannel(ChannelRegistration channel) {
-        channel.executor(new ThreadPoolTaskExecutor());
+        channel.interceptors(new AccessControl(), new Notifications());
     }
 
     /** Makes each visitor a new user. */
