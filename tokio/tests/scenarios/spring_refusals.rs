@@ -250,7 +250,9 @@ async fn unanswered_subscription_delays_the_turns_by_10_s_in_each_session() {
     for config in [spring(), config()] {
         let (client, subscriptions) =
             restore(config, &["/silent", "/a", "/secret", "/b"], STOCK).await;
-        let [silent, a, refused, b] = &subscriptions[..] else { unreachable!() };
+        let [silent, a, refused, b] = &subscriptions[..] else {
+            panic!("expected four subscriptions")
+        };
         sleep(secs(10)).await;
         assert!(!subscriptions.iter().any(is_active), "{subscriptions:?}");
         sleep(secs(10)).await;
