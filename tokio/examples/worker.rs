@@ -37,7 +37,7 @@ pub(crate) async fn work(config: Config) -> Result<(), Error> {
 /// Retries while the broker is down or blocked, so the message can arrive more than once.
 async fn publish(client: &Client, job: &Message, to: &str, body: &[u8]) -> Result<(), SendError> {
     loop {
-        // `Profile::Spring` turns receipts off. Spring sends them only with a relay.
+        // `Profile::Spring` turns receipts off. Spring confirms only relayed destinations.
         let mut send = client.send(to).receipt(true);
         send = send.header("persistent", "true").body(body.to_vec());
         if let Some(id) = job.header("correlation-id") {
