@@ -34,6 +34,8 @@ pub(super) struct Resubscribes {
     /// Whether a retry waits until the other subscriptions are confirmed. Otherwise its refusal could
     /// overtake their receipts, and they would have to take turns again.
     retries_alone: bool,
+    /// When the pending resubscribes count as accepted without an answer.
+    pub(super) answer_deadline: Option<Instant>,
 }
 
 /// The state of the retry of the first subscription in `turns`.
@@ -56,6 +58,7 @@ impl Resubscribes {
             next_retry: None,
             retry: Retry::NoSession,
             retries_alone: false,
+            answer_deadline: None,
         }
     }
 
@@ -78,6 +81,7 @@ impl Resubscribes {
     pub(super) fn end_session(&mut self, can_overtake_receipts: bool) {
         self.retries_alone |= can_overtake_receipts;
         self.due.clear();
+        self.answer_deadline = None;
         self.retry = Retry::NoSession;
     }
 
@@ -108,9 +112,12 @@ impl Resubscribes {
         self.turns.front().copied()
     }
 
-    /// Returns when a resubscribe that is queued now counts as accepted without an answer, if ever.
-    pub(super) fn answer_deadline(&self, now: Instant) -> Option<Instant> {
-        if self.retries_alone && !self.turns.is_empty() { Some(now + ANSWER_TIMEOUT) } else { None }
+    /// Records that a resubscribe was queued or confirmed. A confirmation restarts the timeout too,
+    /// because Spring can need longer than that to work through many frames.
+    pub(super) fn restart_answer_timeout(&mut self, now: Instant) {
+        if self.retries_alone && !self.turns.is_empty() {
+            self.answer_deadline = Some(now + ANSWER_TIMEOUT);
+        }
     }
 
     pub(super) fn takes_turns(&self, key: Key) -> bool {
@@ -145,6 +152,7 @@ impl Resubscribes {
         if self.turns.is_empty() {
             self.refusals = 0;
             self.next_retry = None;
+            self.answer_deadline = None;
         }
     }
 }

@@ -20,7 +20,7 @@ fn spring() -> Config {
 }
 
 /// Subscribes to these destinations and cuts the connection. From then on, the server refuses each
-/// destination that starts with `/secret`, and does not answer `/silent`.
+/// destination that starts with `/secret`, does not answer `/silent`, and needs 4 s for `/slow`.
 async fn restore(
     config: Config,
     destinations: &[&str],
@@ -51,7 +51,11 @@ async fn serve(mut peer: Peer, error: &str) {
         if frame.is_empty() {
             return;
         }
-        if frame.contains("destination:/secret") {
+        if frame.contains("destination:/slow") {
+            sleep(secs(4)).await;
+            let receipt = header(&frame, "receipt").unwrap();
+            connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
+        } else if frame.contains("destination:/secret") {
             sleep(ROUND_TRIP).await;
             connection.write(&format!("ERROR\nmessage:{error}\n\n\0")).await;
             receipts.clear();
@@ -260,6 +264,28 @@ async fn unanswered_subscription_delays_the_turns_by_10_s_in_each_session() {
         sleep(secs(2)).await;
         assert!([silent, a, b].into_iter().all(is_active), "{subscriptions:?}");
         assert_eq!(client.state().sessions, 4);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscriptions_do_not_count_as_unanswered_while_spring_confirms_earlier_ones() {
+    let mut names = vec!["/slow"; 6];
+    names.extend(["/secret", "/a"]);
+    let (client, subscriptions) = restore(spring(), &names, STOCK).await;
+    sleep(secs(80)).await;
+    assert!(is_rejected(&subscriptions[6]) && is_active(&subscriptions[7]), "{subscriptions:?}");
+    assert_eq!(client.state().sessions, 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn receipts_of_other_calls_do_not_extend_the_wait_for_an_answer() {
+    let (client, subscriptions) = restore(spring(), &["/secret", "/silent"], STOCK).await;
+    client.watch().wait_for(|state| state.sessions == 4).await.unwrap();
+    let start = Instant::now();
+    while !is_active(&subscriptions[1]) {
+        assert!(start.elapsed() < secs(12), "{subscriptions:?}");
+        client.send("/a").await.unwrap();
+        sleep(secs(1)).await;
     }
 }
 

@@ -28,8 +28,7 @@ pub(super) struct Ledger {
     deferred: BTreeSet<Key>,
     ready: BTreeSet<Key>,
     pending: SortedQueue<ReceiptId, Key>,
-    /// When each call times out. The application's calls have the same timeout, so these mostly arrive
-    /// in order.
+    /// When each call times out. All calls have the same timeout, so these arrive in order.
     deadlines: SortedQueue<(Instant, Key), ()>,
     /// When each message expires, if it can.
     expiries: BTreeSet<(Instant, Key)>,
@@ -200,14 +199,6 @@ impl Ledger {
         }
         self.ready.remove(&key);
         self.pending.insert(receipt, key);
-    }
-
-    /// Sets the deadline of a call that has none.
-    pub(super) fn set_deadline(&mut self, key: Key, deadline: Instant) {
-        let Some(entry) = expected(self.entries.get_mut(key)) else { return };
-        debug_assert!(entry.call.deadline.is_none(), "the call already has a deadline");
-        entry.call.deadline = Some(deadline);
-        self.deadlines.insert((deadline, key), ());
     }
 
     /// Records a frame whose call returns `Ok` without a receipt.

@@ -154,8 +154,7 @@ impl ClientState {
         loop {
             let Some(call) = self.ledger.ready().next() else { break };
             let key = call.key;
-            let deadline =
-                if call.is_resubscribe() { self.resubscribes.answer_deadline(now) } else { None };
+            let is_resubscribe = call.is_resubscribe();
             if let Operation::Subscribe(options) = &call.operation {
                 let id = options.id.clone();
                 // An ended subscription may be needed to stay within `max_subscriptions`.
@@ -171,8 +170,8 @@ impl ClientState {
                 Attempt::Blocked => break,
                 Attempt::Pending(receipt, end) => {
                     self.ledger.set_pending(key, receipt, end);
-                    if let Some(deadline) = deadline {
-                        self.ledger.set_deadline(key, deadline);
+                    if is_resubscribe {
+                        self.resubscribes.restart_answer_timeout(now);
                     }
                 }
                 Attempt::Done(result) => {
