@@ -5,7 +5,7 @@
 //! the refused subscriptions take turns, and share one delay that grows fast.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tokio::time::Instant;
 
@@ -34,8 +34,10 @@ pub(super) struct Resubscribes {
     /// Whether a retry waits until the other subscriptions are confirmed. Otherwise its refusal could
     /// overtake their receipts, and they would have to take turns again.
     retries_alone: bool,
-    /// When the pending resubscribes count as accepted without an answer.
+    /// When the turns stop waiting for the pending resubscribes.
     pub(super) answer_deadline: Option<Instant>,
+    /// The pending resubscribes for which the turns no longer wait. Those in `turns` are at its end.
+    unanswered: BTreeSet<Key>,
 }
 
 /// The state of the retry of the first subscription in `turns`.
@@ -59,6 +61,7 @@ impl Resubscribes {
             retry: Retry::NoSession,
             retries_alone: false,
             answer_deadline: None,
+            unanswered: BTreeSet::new(),
         }
     }
 
@@ -78,11 +81,13 @@ impl Resubscribes {
 
     /// `can_overtake_receipts` is whether the session ended with an ERROR that
     /// [can do so](crate::profile::Peer::can_overtake_receipts).
-    pub(super) fn end_session(&mut self, can_overtake_receipts: bool) {
+    /// Returns the [skipped](Self::skip) resubscribes that are still pending.
+    pub(super) fn end_session(&mut self, can_overtake_receipts: bool) -> BTreeSet<Key> {
         self.retries_alone |= can_overtake_receipts;
         self.due.clear();
         self.answer_deadline = None;
         self.retry = Retry::NoSession;
+        core::mem::take(&mut self.unanswered)
     }
 
     /// Makes a subscription due in the current session, unless it has to wait for its turn.
@@ -92,20 +97,21 @@ impl Resubscribes {
         }
     }
 
-    /// Returns the time of the next retry. `is_restoring` is whether a resubscribe is unfinished.
-    pub(super) fn deadline(&self, is_restoring: bool) -> Option<Instant> {
-        if self.retries_alone && is_restoring {
+    /// Returns the time of the next retry. `unfinished` is the number of unfinished resubscribes.
+    pub(super) fn deadline(&self, unfinished: usize) -> Option<Instant> {
+        let is_restoring = unfinished > self.unanswered.len();
+        if (self.retries_alone && is_restoring) || self.unanswered.contains(self.turns.front()?) {
             return None;
         }
         if self.retry == Retry::Waiting { self.next_retry } else { None }
     }
 
     /// Returns a subscription to restore now. Report the result with `refused` or `forget`.
-    pub(super) fn next_due(&mut self, is_restoring: bool, now: Instant) -> Option<Key> {
+    pub(super) fn next_due(&mut self, unfinished: usize, now: Instant) -> Option<Key> {
         if let Some(key) = self.due.pop_front() {
             return Some(key);
         }
-        if self.deadline(is_restoring)? > now {
+        if self.deadline(unfinished)? > now {
             return None;
         }
         self.retry = Retry::Pending;
@@ -117,6 +123,16 @@ impl Resubscribes {
     pub(super) fn restart_answer_timeout(&mut self, now: Instant) {
         if self.retries_alone && !self.turns.is_empty() {
             self.answer_deadline = Some(now + ANSWER_TIMEOUT);
+        }
+    }
+
+    /// Stops waiting for a pending resubscribe. Its refusals are not forgotten, because its ERROR may
+    /// only be late, for example after a backlog on a slow link.
+    pub(super) fn skip(&mut self, key: Key) {
+        let is_new = self.unanswered.insert(key);
+        if is_new && self.turns.front() == Some(&key) {
+            self.turns.rotate_left(1);
+            self.retry = Retry::Waiting;
         }
     }
 
@@ -138,6 +154,7 @@ impl Resubscribes {
     /// Forgets the refusals of a subscription that was confirmed or has ended. If it was being
     /// retried, the next one is due at once.
     pub(super) fn forget(&mut self, key: Key) {
+        self.unanswered.remove(&key);
         if self.refused_since.remove(&key).is_none() {
             return;
         }

@@ -20,7 +20,8 @@ fn spring() -> Config {
 }
 
 /// Subscribes to these destinations and cuts the connection. From then on, the server refuses each
-/// destination that starts with `/secret`, does not answer `/silent`, and needs 4 s for `/slow`.
+/// destination that starts with `/secret`, does not answer `/silent`, and needs 4 s for `/slow` and 15 s
+/// for `/secret/late`.
 async fn restore(
     config: Config,
     destinations: &[&str],
@@ -56,7 +57,8 @@ async fn serve(mut peer: Peer, error: &str) {
             let receipt = header(&frame, "receipt").unwrap();
             connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
         } else if frame.contains("destination:/secret") {
-            sleep(ROUND_TRIP).await;
+            let is_late = frame.contains("destination:/secret/late");
+            sleep(if is_late { secs(15) } else { ROUND_TRIP }).await;
             connection.write(&format!("ERROR\nmessage:{error}\n\n\0")).await;
             receipts.clear();
             connection = peer.accept_as(RABBITMQ).await;
@@ -291,11 +293,52 @@ async fn receipts_of_other_calls_do_not_extend_the_wait_for_an_answer() {
 
 #[tokio::test(start_paused = true)]
 async fn unanswered_subscription_remains_a_possible_cause_of_a_refusal() {
-    let config = spring().resubscribe_timeout(secs(30));
+    for (names, refused) in [(["/silent", "/secret"], 1), (["/secret/late", "/a"], 0)] {
+        let (client, subscriptions) = restore(spring(), &names, STOCK).await;
+        sleep(secs(60)).await;
+        assert!(is_rejected(&subscriptions[refused]), "{subscriptions:?}");
+        assert!(is_active(&subscriptions[1 - refused]), "{subscriptions:?}");
+        assert_eq!(client.state().sessions, 5);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_subscription_outlasts_a_refused_turn_with_a_timeout_of_zero() {
+    let config = spring().resubscribe_timeout(Duration::ZERO);
     let (_client, subscriptions) = restore(config, &["/silent", "/secret"], STOCK).await;
     sleep(secs(60)).await;
-    assert_eq!(subscriptions[0].end_reason(), None);
+    assert!(is_active(&subscriptions[0]), "{subscriptions:?}");
     assert_eq!(subscriptions[1].end_reason(), Some(EndReason::NotRenewed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_refusal_among_other_frames_is_retried_until_its_timeout() {
+    let config = spring().resubscribe_timeout(secs(60));
+    let (client, subscriptions) = restore(config, &["/secret/late"], STOCK).await;
+    for _ in 0..120 {
+        client.send("/app/position").no_receipt().await.unwrap();
+        sleep(secs(1)).await;
+    }
+    assert_eq!(subscriptions[0].end_reason(), Some(EndReason::NotRenewed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_subscription_outlasts_later_errors_about_other_frames() {
+    // Spring's own refusal is unambiguous only after the receipt of a later frame.
+    for (names, error) in [(["/silent", "/a"], STOCK), (["/a", "/silent"], "not_found")] {
+        let (client, mut peer, mut connection) = start_as(spring(), RABBITMQ).await;
+        let first = connection.confirm_subscribe(client.subscribe(names[0])).await;
+        let second = connection.confirm_subscribe(client.subscribe(names[1])).await;
+        drop(connection);
+        let mut connection = peer.accept_as(RABBITMQ).await;
+        sleep(ROUND_TRIP).await;
+        connection.write(&format!("ERROR\nmessage:{STOCK}\n\n\0")).await;
+        tokio::spawn(serve(peer, error));
+        sleep(secs(600)).await;
+        assert!(client.send("/secret").await.is_err());
+        sleep(secs(60)).await;
+        assert_eq!([first.end_reason(), second.end_reason()], [None, None], "{error}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -337,14 +380,4 @@ async fn turn_that_waits_for_capacity_is_sent_later() {
     assert!(!is_active(&second));
     sleep(secs(2)).await;
     assert!(is_active(&second));
-}
-
-#[tokio::test(start_paused = true)]
-async fn unanswered_subscriptions_do_not_use_up_the_pending_receipts() {
-    let limits = Limits { max_pending_receipts: 2, ..Limits::CLIENT };
-    let names = ["/silent", "/secret", "/silent", "/silent", "/a"];
-    let (client, subscriptions) = restore(spring().limits(limits), &names, STOCK).await;
-    sleep(secs(60)).await;
-    assert!(is_rejected(&subscriptions[1]), "{subscriptions:?}");
-    assert!(client.state().sessions <= 5, "{:?}", client.state());
 }

@@ -102,8 +102,14 @@ impl Ledger {
         self.flushes > 0
     }
 
-    pub(super) fn has_resubscribes(&self) -> bool {
-        self.resubscribes > 0
+    pub(super) fn resubscribes(&self) -> usize {
+        self.resubscribes
+    }
+
+    /// Returns whether a call is pending, and the broker has confirmed no later frame.
+    pub(super) fn can_cause_error(&self, key: Key) -> bool {
+        let frame = self.entries.get(key).and_then(|entry| entry.frame);
+        frame.is_some_and(|frame| frame.end > self.marks.confirmed)
     }
 
     pub(super) fn contains(&self, key: Key) -> bool {
