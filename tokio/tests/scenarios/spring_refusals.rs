@@ -324,9 +324,11 @@ async fn late_refusal_among_other_frames_is_retried_until_its_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn unanswered_subscription_outlasts_later_errors_about_other_frames() {
-    // Spring's own refusal is unambiguous only after the receipt of a later frame.
-    for (names, error) in [(["/silent", "/a"], STOCK), (["/a", "/silent"], "not_found")] {
-        let (client, mut peer, mut connection) = start_as(spring(), RABBITMQ).await;
+    // Only the receipt of a later frame rules it out as the cause of an ERROR that may be Spring's.
+    for (config, names, error) in
+        [(spring(), ["/silent", "/a"], STOCK), (config(), ["/a", "/silent"], "not_found")]
+    {
+        let (client, mut peer, mut connection) = start_as(config, RABBITMQ).await;
         let first = connection.confirm_subscribe(client.subscribe(names[0])).await;
         let second = connection.confirm_subscribe(client.subscribe(names[1])).await;
         drop(connection);
