@@ -29,6 +29,8 @@ pub(crate) async fn backlog_arrives_without_a_pause(f: &Fixture) -> Verdict {
             };
             ensure(message.unwrap().body() == &body(number, len), "wrong message", number)?;
         }
+        // Artemis acknowledges a message after writing it, and requeues it if UNSUBSCRIBE comes first.
+        sleep(f.shorten(QUIET)).await;
         backlog.unsubscribe().await.unwrap();
     }
     ensure_one_session(&client)?;
