@@ -21,28 +21,28 @@ const LEN: usize = 50_000;
 /// Half of the time for which Tomcat lets a write block its thread.
 const MAX_DELAY: Duration = Duration::from_secs(10);
 
-/// Subscribes to `topic`, and waits for a message, which alone proves that Spring has the subscription.
+/// Subscribes to `destination`, and waits for a message, which alone proves that Spring has the subscription.
 async fn listen(
     f: &Fixture,
     client: &Client,
-    topic: &str,
+    destination: &str,
     subscribe: Subscribe<'_>,
 ) -> Verdict<Subscription> {
     let mut subscription = subscribe.await.unwrap();
-    client.send(topic).await.unwrap();
+    client.send(destination).await.unwrap();
     f.next(&mut subscription).await?;
     Ok(subscription)
 }
 
-/// Sends `COUNT` messages to `topic`. A burst would disconnect even a reader that keeps up, so each
-/// one waits for a round trip of the same size through another topic.
-async fn publish(f: &Fixture, topic: &str) -> Verdict {
+/// Sends `COUNT` messages to `destination`. A burst would disconnect even a reader that keeps up, so each
+/// one waits for a round trip of the same size through another destination.
+async fn publish(f: &Fixture, destination: &str) -> Verdict {
     let sender = f.direct_client().await;
-    let echo = format!("{topic}-echo");
+    let echo = format!("{destination}-echo");
     let mut echoes = listen(f, &sender, &echo, sender.subscribe(&echo)).await?;
     for index in 0..COUNT {
         let round_trip = timeout(MAX_DELAY, async {
-            sender.send(topic).body(padded(index, LEN)).await.unwrap();
+            sender.send(destination).body(padded(index, LEN)).await.unwrap();
             sender.send(&echo).body(padded(index, LEN)).await.unwrap();
             echoes.next().await.unwrap();
         });
@@ -89,12 +89,12 @@ fn auto_mode_loses_the_session_of_a_reader_that_takes_nothing() {
 #[ignore = "needs STOMP_SPRING and STOMP_SPRING_RELAY"]
 fn frozen_subscriber_delays_no_other_session() {
     run_only(&[Spring, Relay], async |f| {
-        let topic = f.queue.replace("/queue/", "/topic/");
+        // On a topic, RabbitMQ can close the sender's connection when Spring drops the subscriber.
         let frozen = f.client().await;
-        let subscribe = frozen.subscribe(&topic).ack_on_take().prefetch(1_000);
-        let _feed = listen(f, &frozen, &topic, subscribe).await?;
+        let subscribe = frozen.subscribe(&f.queue).ack_on_take().prefetch(1_000);
+        let _feed = listen(f, &frozen, &f.queue, subscribe).await?;
         f.network.set(Condition::RepliesStall);
-        publish(f, &topic).await?;
+        publish(f, &f.queue).await?;
 
         // This shows that the messages did fill its connection.
         f.network.set(Condition::Up);
