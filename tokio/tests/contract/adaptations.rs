@@ -9,9 +9,7 @@ use stomp_tokio::{Error, HeartBeat};
 use tokio::time::sleep;
 
 use crate::artemis;
-use crate::fixture::{
-    Fixture, QUIET, Verdict, ensure, ensure_no_message, ensure_one_session, fill,
-};
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message, fill};
 use crate::network::Condition;
 use crate::server::Server;
 
@@ -23,7 +21,7 @@ pub(crate) async fn binary_body_needs_no_type(f: &Fixture) -> Verdict {
     let message = f.next(&mut messages).await?;
     ensure(message.body() == body, "the body changed", message)?;
     f.disconnect_and_expect(&client, []).await?;
-    ensure_one_session(&client)
+    f.ensure_clean_end(&client)
 }
 
 pub(crate) async fn only_the_refused_subscribe_fails(f: &Fixture) -> Verdict {
@@ -75,7 +73,7 @@ pub(crate) async fn late_heart_beat_keeps_session(f: &Fixture) -> Verdict {
     sleep(Duration::from_millis(1500)).await;
     f.network.set(Condition::Up);
     client.disconnect().await;
-    ensure_one_session(&client)
+    f.ensure_clean_end(&client)
 }
 
 pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {
@@ -116,5 +114,5 @@ pub(crate) async fn many_transactions_keep_session(f: &Fixture) -> Verdict {
     }
     f.disconnect_and_expect(&client, [120]).await?;
     f.audit(&f.results).await.holds(0..120).await?;
-    ensure_one_session(&client)
+    f.ensure_clean_end(&client)
 }

@@ -156,6 +156,18 @@ impl Fixture {
         client.disconnect().await;
         self.audit(&self.queue).await.holds(jobs).await
     }
+
+    /// Checks that a client that has disconnected had one session, which did not fail.
+    pub(crate) fn ensure_clean_end(&self, client: &Client) -> Verdict {
+        let State { sessions, last_error, .. } = client.state();
+        // The relay's Close can overtake the receipt of DISCONNECT.
+        let lacks_receipt =
+            last_error.is_some_and(|error| error.to_string().ends_with("closed with 1002 \"\""));
+        if self.server == Server::Relay && sessions == 1 && lacks_receipt {
+            return Ok(());
+        }
+        ensure_one_session(client)
+    }
 }
 
 /// Counts the messages of a queue by consuming them on a separate connection.

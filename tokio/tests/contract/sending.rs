@@ -7,8 +7,7 @@ use stomp_tokio::{ContentLength, Error, Resend, SendError};
 use tokio::time::sleep;
 
 use crate::fixture::{
-    Fixture, QUIET, Verdict, all_confirmed, ensure, ensure_no_message, ensure_one_session, fill,
-    padded, start_sending,
+    Fixture, QUIET, Verdict, all_confirmed, ensure, ensure_no_message, fill, padded, start_sending,
 };
 use crate::network::{BUFFER_LEN, Condition};
 
@@ -166,6 +165,6 @@ pub(crate) async fn disconnect_writes_queued_sends(f: &Fixture) -> Verdict {
         client.send(&f.queue).body(number.to_string()).no_receipt().await.unwrap();
     }
     client.disconnect().await;
-    ensure_one_session(&client)?;
+    f.ensure_clean_end(&client)?;
     audit.holds(0..100).await
 }

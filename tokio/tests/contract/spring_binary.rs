@@ -29,7 +29,7 @@ fn body_without_a_type_reaches_controllers() {
             }
         }
         client.disconnect().await;
-        ensure_one_session(&client)
+        f.ensure_clean_end(&client)
     });
 }
 
@@ -52,7 +52,7 @@ fn body_without_a_type_reaches_subscribers_of_the_usual_prefixes() {
             receives(f, &mut messages, BODY, &sent_to).await?;
         }
         client.disconnect().await;
-        ensure_one_session(&client)
+        f.ensure_clean_end(&client)
     });
 }
 

@@ -165,7 +165,7 @@ pub(crate) async fn slow_job_keeps_session(f: &Fixture) -> Verdict {
         ensure(result.is_ok(), "an ACK failed", result)?;
     }
     f.disconnect_and_expect(&client, []).await?;
-    ensure_one_session(&client)
+    f.ensure_clean_end(&client)
 }
 
 /// Artemis closes a connection without heart-beats after 60 idle seconds.
