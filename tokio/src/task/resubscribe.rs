@@ -99,8 +99,9 @@ impl Resubscribes {
 
     /// Returns the time of the next retry. `unfinished` is the number of unfinished resubscribes.
     pub(super) fn deadline(&self, unfinished: usize) -> Option<Instant> {
+        let next = self.turns.front()?;
         let is_restoring = unfinished > self.unanswered.len();
-        if (self.retries_alone && is_restoring) || self.unanswered.contains(self.turns.front()?) {
+        if (self.retries_alone && is_restoring) || self.unanswered.contains(next) {
             return None;
         }
         if self.retry == Retry::Waiting { self.next_retry } else { None }
