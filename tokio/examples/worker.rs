@@ -44,7 +44,7 @@ async fn publish(client: &Client, job: &Message, to: &str, body: &[u8]) -> Resul
             send = send.header("correlation-id", id);
         }
         match send.await {
-            Err(SendError::TimedOut) => {}
+            Err(SendError::TimedOut) => eprintln!("no receipt for {to:?}; sending again"),
             result => return result,
         }
     }

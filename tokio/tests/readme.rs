@@ -269,6 +269,37 @@ async fn the_worker_finishes_all_jobs_after_its_sends_have_timed_out() {
     assert_eq!(broker.waiting("/queue/jobs.failed"), 0);
 }
 
+/// Runs again in a child process to read its stderr. The example's own process would need 30 s.
+#[tokio::test(start_paused = true)]
+async fn the_worker_prints_the_escaped_destination_at_each_timeout() {
+    const IS_CHILD: &str = "STOMP_TEST_CHILD";
+    const REPLY_TO: &str = "/queue/two\nlines";
+    if std::env::var_os(IS_CHILD).is_none() {
+        let name = "the_worker_prints_the_escaped_destination_at_each_timeout";
+        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = child.args([name, "--exact", "--nocapture"]).env(IS_CHILD, "1").output();
+        let output = output.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let line = r#"no receipt for "/queue/two\nlines"; sending again"#;
+        assert_eq!(
+            String::from_utf8(output.stderr).unwrap().lines().collect::<Vec<_>>(),
+            [line; 3]
+        );
+        return;
+    }
+
+    let broker = testing::Broker::strict();
+    let requester = broker.config().connect().await.unwrap();
+    let mut results = requester.subscribe(REPLY_TO).await.unwrap();
+    for _ in 0..10 {
+        requester.send("/queue/jobs").header("reply-to", REPLY_TO).await.unwrap();
+    }
+    tokio::spawn(worker::work(broker.config().receipt_timeout(Duration::from_secs(30))));
+    with_timeout(results.next()).await.unwrap();
+    broker.pause();
+    sleep(Duration::from_secs(100)).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_worker_moves_a_job_with_a_rejected_result_or_exits_without_losing_it() {
     let broker = testing::Broker::strict();
