@@ -1,4 +1,5 @@
 //! A worker that answers jobs, and survives outages and undeliverable results.
+#![allow(clippy::print_stderr, reason = "reports each timeout")]
 
 use stomp_tokio::{AckMode, Client, Config, Message, Resend, SendError};
 

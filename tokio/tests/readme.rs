@@ -110,7 +110,7 @@ fn the_pages_show_the_examples_verbatim() {
     // The other blocks run as doc tests.
     assert_eq!(pages.matches("```rust,").count(), examples.len());
     for example in examples {
-        let lines = example.split_inclusive('\n').filter(|line| !line.starts_with("#![expect"));
+        let lines = example.split_inclusive('\n').filter(|line| !line.starts_with("#!["));
         assert!(pages.contains(&lines.collect::<String>()), "{example}");
     }
 }
