@@ -88,6 +88,9 @@ fn code_of_failure(message: &str) -> CloseCode {
         | "commit is incomplete"
         | "message cannot be read"
         | "not confirmed" => CloseCode::Error,
+        // AMQP's 320, which RabbitMQ sends when it is drained or stopped, or when an operator closes
+        // the connection. The client may retry.
+        "connection_forced" => CloseCode::Error,
         // Any other refusal, such as of a login, destination or header, is a policy violation.
         _ => CloseCode::Policy,
     }
@@ -188,6 +191,7 @@ mod tests {
             ("broker is unavailable", 1011),
             ("broker does not answer", 1011),
             ("not confirmed", 1011),
+            ("connection_forced", 1011),
             ("Bad CONNECT", 1008),
             ("not_found", 1008),
         ] {

@@ -224,6 +224,41 @@ async fn unreachable_rabbitmq_closes_with_1011() {
     assert_eq!(read_to_end(&mut socket).await, ["ERROR broker is unavailable", "1011"]);
 }
 
+/// RabbitMQ sends the same reply code, 320, when it is drained or stopped. When it stops, the
+/// connection can also end without one.
+#[cfg(unix)]
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn connection_closed_by_an_operator_closes_with_1011() {
+    let broker = crate::amqp::start().await;
+    let mut socket = open(&broker).await;
+    crate::amqp::rabbitmqctl("close_all_connections maintenance").await;
+    assert_eq!(read_to_end(&mut socket).await, ["ERROR connection_forced", "1011"]);
+}
+
+/// With `STOMP_BROKER_AMQP`, the refusal is RabbitMQ's.
+#[tokio::test]
+async fn missing_exchange_closes_with_1008() {
+    let broker = start().await;
+    let send = frame(FIN | TEXT, b"SEND\ndestination:/exchange/missing/key\nreceipt:r\n\n\0");
+    assert_eq!(responses_to(&broker, &send).await, ["ERROR not_found", "1008"]);
+}
+
+#[tokio::test]
+async fn cancelled_subscription_closes_with_1008() {
+    let broker = start().await;
+    let headers = "id:mine\ndestination:/topic/a\ndurable:true\nauto-delete:false\nreceipt:r";
+    let subscribe = format!("SUBSCRIBE\n{headers}\n\n\0");
+    let (mut reader, mut other) = (open(&broker).await, open(&broker).await);
+    for socket in [&mut reader, &mut other] {
+        socket.send(&*subscribe).await;
+        assert!(socket.text().await.starts_with("RECEIPT\n"));
+    }
+    // This deletes the queue that the reader is still consuming.
+    other.send(format!("UNSUBSCRIBE\n{headers}\n\n\0")).await;
+    assert_eq!(read_to_end(&mut reader).await, ["ERROR Server cancelled subscription", "1008"]);
+}
+
 #[tokio::test]
 async fn full_queue_closes_with_1013() {
     let max_wait = Duration::from_millis(100);
