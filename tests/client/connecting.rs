@@ -176,14 +176,15 @@ fn connected_of_1_0_is_read_by_the_rules_of_1_0() {
 #[test]
 fn whitespace_around_heart_beat_numbers_is_ignored() {
     for theirs in ["1000,3000", "1000, 3000", " 1000,3000", "\t1000 , 3000 "] {
-        let agreed = ClientEnd::with_heart_beats(config().heart_beat(beats(2000, 500)), theirs)
-            .client
-            .heart_beat();
-        assert_eq!(
-            (agreed.outgoing, agreed.incoming),
-            (Some(ms(3000)), Some(ms(1000))),
-            "{theirs:?}"
-        );
+        for config in [config(), config().strict()] {
+            let app = ClientEnd::with_heart_beats(config.heart_beat(beats(2000, 500)), theirs);
+            let agreed = app.client.heart_beat();
+            assert_eq!(
+                (agreed.outgoing, agreed.incoming),
+                (Some(ms(3000)), Some(ms(1000))),
+                "{theirs:?}"
+            );
+        }
     }
 }
 
