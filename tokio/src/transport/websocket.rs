@@ -35,6 +35,8 @@ const MAX_UNFLUSHED_PONGS: u32 = 1024;
 ///
 /// Reading pauses while the peer leaves 1,024 pongs unread, so pings cannot exhaust memory. With
 /// tungstenite, which axum and warp use, fewer failed pongs than that lose no message that has arrived.
+///
+/// With tungstenite, closing this transport sends a Close without a code, so a browser reports 1005.
 pub struct WebSocket<W, M> {
     socket: W,
     to_message: ToMessage<M>,
