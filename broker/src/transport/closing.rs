@@ -87,10 +87,10 @@ fn code_of_failure(message: &str) -> CloseCode {
         | "broker does not answer"
         | "commit is incomplete"
         | "message cannot be read"
-        | "not confirmed" => CloseCode::Error,
+        | "not confirmed"
         // AMQP's 320, which RabbitMQ sends when it is drained or stopped, or when an operator closes
         // the connection. The client may retry.
-        "connection_forced" => CloseCode::Error,
+        | "connection_forced" => CloseCode::Error,
         // Any other refusal, such as of a login, destination or header, is a policy violation.
         _ => CloseCode::Policy,
     }
