@@ -65,6 +65,7 @@ pub mod testing;
 /// [spring-disconnects-a-slow-subscriber]: crate::guide::pitfalls#spring-disconnects-a-slow-subscriber
 /// [spring-refuses-a-frame-after-the-call-has-succeeded]: crate::guide::pitfalls#spring-refuses-a-frame-after-the-call-has-succeeded
 /// [stopping-after-a-job]: crate::guide::servers#stopping-after-a-job
+/// [subscription-not-found-follows-unsubscribe]: crate::guide::pitfalls#subscription-not-found-follows-unsubscribe
 /// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
 /// [unsubscribing-loses-messages]: crate::guide::pitfalls#unsubscribing-loses-messages
 /// [updates-are-missed-after-a-reconnect]: crate::guide::pitfalls#updates-are-missed-after-a-reconnect
