@@ -4,11 +4,11 @@ use core::cmp::Reverse;
 use core::time::Duration;
 
 use bytes::Bytes;
+use fastrand::Rng;
 use stomp_proto::client::{self, SendRequest};
 use stomp_proto::server::{ConnectResponse, Delivery, Event, SubscriptionId};
 use stomp_proto::{Client, Command, Frame, Server, ServerConfig, Session};
 use stomp_test::quick_or_full;
-use stomp_test::rng::Rng;
 
 use super::counting::held_by;
 use super::sessions::connected_client;
@@ -73,15 +73,15 @@ fn frame_keeps_at_most_8_times_its_body_or_512_kib() {
 }
 
 fn check_random_stream<S: Receiver>(seed: u64, fills_buffer: bool) {
-    let mut rng = Rng::new((seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    let mut rng = Rng::with_seed(seed);
     let stream = random_stream::<S>(&mut rng);
     let max_read_len = 4 * KIB + size_up_to(4 * MIB, &mut rng);
-    let keeps_one_in = 1 + rng.below(4);
+    let keeps_one_in = rng.u64(1..=4);
     let mut session = S::connected();
     let mut kept = Vec::new();
     let mut rest = &stream[..];
     while !rest.is_empty() {
-        let is_full_read = rng.below(4) > 0;
+        let is_full_read = rng.u64(..4) > 0;
         let len = if is_full_read { max_read_len } else { size_up_to(max_read_len, &mut rng) };
         let (read, after) = rest.split_at(len.min(rest.len()));
         rest = after;
@@ -93,10 +93,10 @@ fn check_random_stream<S: Receiver>(seed: u64, fills_buffer: bool) {
             session.receive(read);
         }
         while let Some(frame) = session.next_frame() {
-            if rng.below(keeps_one_in) == 0 {
+            if rng.u64(..keeps_one_in) == 0 {
                 kept.push(frame);
             }
-            match rng.below(16) {
+            match rng.u64(..16) {
                 // The next read comes before the remaining events.
                 0 if !rest.is_empty() => break,
                 // A driver reserves capacity for a read that finds nothing.
@@ -123,7 +123,7 @@ fn check_random_stream<S: Receiver>(seed: u64, fills_buffer: bool) {
 fn random_stream<S: Receiver>(rng: &mut Rng) -> Vec<u8> {
     let mut stream = Vec::new();
     for _ in 0..30 {
-        let padding = if rng.below(4) == 0 { size_up_to(60 * KIB, rng) } else { 0 };
+        let padding = if rng.u64(..4) == 0 { size_up_to(60 * KIB, rng) } else { 0 };
         stream.extend_from_slice(&S::frame(padding, size_up_to(4 * MIB, rng)));
         stream.resize(stream.len() + size_up_to(64, rng), b'\n');
     }
@@ -132,8 +132,8 @@ fn random_stream<S: Receiver>(rng: &mut Rng) -> Vec<u8> {
 
 /// Returns a size in which each order of magnitude is equally likely.
 fn size_up_to(max: usize, rng: &mut Rng) -> usize {
-    let limit = max >> rng.below(max.ilog2().into());
-    usize::try_from(rng.below(limit as u64)).unwrap()
+    let limit = max >> rng.u32(..max.ilog2());
+    rng.usize(..limit)
 }
 
 /// Receives `stream` in reads of 64 KiB, and returns for each frame whether it was copied.

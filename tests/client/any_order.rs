@@ -61,8 +61,8 @@ impl RandomApp {
             "MESSAGE" => end.feed(message(&(number % 4).to_string(), "m")),
             "RECEIPT" => end.feed(receipt(&(number % 6).to_string())),
             "noise" => {
-                let mut rng = rng::Rng::new(number as u64);
-                let byte = |_| b"CEMORS\n:\0"[usize::try_from(rng.below(9)).unwrap()];
+                let mut rng = fastrand::Rng::with_seed(number as u64);
+                let byte = |_| b"CEMORS\n:\0"[rng.usize(..9)];
                 end.feed((0..number % 13).map(byte).collect::<Vec<_>>());
             }
             bytes if !bytes.starts_with(char::is_lowercase) => end.feed(bytes),

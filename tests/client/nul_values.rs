@@ -1,7 +1,7 @@
 //! A NUL in a header. In a value of a MESSAGE, a lenient client keeps the line as malformed. Elsewhere
 //! it is fatal.
 
-use stomp_test::rng::Rng;
+use fastrand::Rng;
 
 use crate::prelude::*;
 
@@ -60,13 +60,13 @@ fn line_with_a_nul_in_its_value_is_set_aside() {
 /// RabbitMQ escapes a binary id as in STOMP 1.2, and leaves its other bytes as they are.
 #[test]
 fn any_binary_correlation_id_is_delivered() {
-    let mut rng = Rng::new(27);
+    let mut rng = Rng::with_seed(27);
     let mut app = ClientEnd::subscribed(V1_2, AckMode::Client);
     let mut ids_with_nul = 0;
     for _ in 0..2000 {
         let mut line = b"correlation-id:".to_vec();
         for _ in 0..16 {
-            match u8::try_from(rng.below(256)).unwrap() {
+            match rng.u8(..) {
                 b'\n' => line.extend(b"\\n"),
                 b'\r' => line.extend(b"\\r"),
                 b':' => line.extend(b"\\c"),
@@ -75,7 +75,7 @@ fn any_binary_correlation_id_is_delivered() {
             }
         }
         let bytes = [b"MESSAGE\n", REQUIRED.as_bytes(), &line, b"\n\njob\0"].concat();
-        let events = events(&mut app, &bytes, usize::try_from(1 + rng.below(100)).unwrap());
+        let events = events(&mut app, &bytes, rng.usize(1..=100));
         let [Event::Message(message)] = &events[..] else { panic!("{events:?}") };
         assert_eq!(message.body(), "job");
         if line.contains(&0) {

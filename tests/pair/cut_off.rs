@@ -302,15 +302,12 @@ fn one_direction_ends_and_bytes_are_read_one_by_one() {
 
 #[test]
 fn both_directions_end_at_random_bytes_with_random_read_sizes() {
-    let mut rng = Rng::new(2012);
+    let mut rng = Rng::with_seed(2012);
     for version in Version::ALL {
         let setup = setup(version, Chunking::Random(7));
         let [connected, whole] = lengths(&setup, Answers::AtOnce);
         for _ in 0..quick_or_full(6, 60) {
-            let cuts = [0, 1].map(|at| {
-                let range = (whole[at] - connected[at] - 1) as u64;
-                Some(connected[at] + 1 + usize::try_from(rng.below(range + 1)).unwrap())
-            });
+            let cuts = [0, 1].map(|at| Some(rng.usize(connected[at] + 1..=whole[at])));
             let mut player = play_with_fault(&setup, Answers::AtOnce, cuts, HALF_CLOSE);
             check(&mut player);
             reconnect_and_drain(&mut player);

@@ -34,11 +34,11 @@ fn network_delay_does_not_cause_a_heart_beat_timeout() {
         for setup in Setup::all() {
             let mut pair = with_interval(setup, interval).connected();
             let interval = u64::from(interval);
-            let mut rng = Rng::new(interval);
+            let mut rng = Rng::with_seed(interval);
             while pair.now < long_time() {
-                pair.up.latency = ms(rng.below(margin(interval)));
-                pair.down.latency = ms(rng.below(margin(interval)));
-                pair.run_for(ms(1 + rng.below(interval + 1)));
+                pair.up.latency = ms(rng.u64(..margin(interval)));
+                pair.down.latency = ms(rng.u64(..margin(interval)));
+                pair.run_for(ms(rng.u64(1..=interval + 1)));
             }
             assert_eq!((pair.app.events(), pair.broker.events()), (vec![], vec![]));
             for beats in [pair.up.take_written(), pair.down.take_written()] {

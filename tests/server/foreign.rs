@@ -99,10 +99,10 @@ fn the_same_bytes_get_the_same_answer_in_reads_of_any_size() {
         events.extend(broker.receive_eof());
         (events, broker.written())
     };
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::with_seed(1);
     for (start, _) in CLIENTS {
         for cut in 1..=start.len() {
-            let other = CLIENTS[usize::try_from(rng.below(CLIENTS.len() as u64)).unwrap()].0;
+            let other = CLIENTS[rng.usize(..CLIENTS.len())].0;
             for rest in [b"", &b"CONNECT\n\n\0"[..], other] {
                 let bytes = [&start[..cut], rest].concat();
                 let whole = answer(&bytes, bytes.len());

@@ -59,7 +59,7 @@ fn drivers() -> impl Iterator<Item = Driver> {
 
 impl Driver {
     fn run(self, mut end: impl End, peer: Peer) -> Ending {
-        let mut rng = Rng::new(self.seed);
+        let mut rng = Rng::with_seed(self.seed);
         let (mut now, mut next_byte) = (Duration::ZERO, peer.every);
         while now < ms(300_000) {
             for place in [Sleeps::InHandlers, Sleeps::BeforePollIo] {
@@ -67,8 +67,8 @@ impl Driver {
                 if let Some(event) = end.next_event() {
                     return Some((now, event));
                 }
-                if self.sleeps == place && rng.below(6) == 0 {
-                    now += Duration::from_nanos(rng.below(LONGEST_SLEEP.as_secs() * 1_000_000_000));
+                if self.sleeps == place && rng.u64(..6) == 0 {
+                    now += Duration::from_nanos(rng.u64(..LONGEST_SLEEP.as_secs() * 1_000_000_000));
                 }
             }
             let session = end.parts().0;
@@ -82,7 +82,7 @@ impl Driver {
             let writes = match self.select {
                 Select::ReadsFirst => write && !has_input,
                 Select::WritesFirst => write,
-                Select::Unbiased => write && rng.below(2) == 0,
+                Select::Unbiased => write && rng.bool(),
             };
             if writes {
                 session.outbox().advance(usize::MAX);

@@ -3,9 +3,10 @@
 pub(crate) use core::time::Duration;
 
 pub(crate) use bytes::{Buf, Bytes};
+pub(crate) use fastrand::Rng;
 pub(crate) use stomp_proto::codec::{ContentLength, DecodeErrorKind, EncodeError};
 pub(crate) use stomp_proto::{server::*, *};
-pub(crate) use stomp_test::{end::End, rng::Rng, server_end::*, *};
+pub(crate) use stomp_test::{end::End, server_end::*, *};
 
 pub(crate) const SPEC: Dialect = Dialect::SPEC;
 pub(crate) const LENIENT: Dialect = Dialect::LENIENT;

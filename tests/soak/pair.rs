@@ -33,13 +33,14 @@ pub(crate) struct Pair {
 impl Pair {
     pub(crate) fn new(number: u64, now: Duration) -> Self {
         let plan = Plan::new(number);
-        let mut rng = Rng::new(number.wrapping_mul(0xD134_2543_DE82_EF95));
+        // Forked, so that it does not repeat the numbers of the plan.
+        let mut rng = Rng::with_seed(number).fork();
         let client = Client::new(config(&plan), now).expect("a valid configuration");
         let server = Server::new(server_config(&plan), now);
         let [up, down] = pipes(&plan, &mut rng);
         let (broker, workload) = (Broker::new(&plan), Workload::new(&plan));
         // Every pair sends its first messages within about ten minutes.
-        let next_action_at = now + ms(1000 + rng.below(600_000));
+        let next_action_at = now + ms(rng.u64(1000..601_000));
         Self {
             plan,
             rng,
@@ -80,7 +81,7 @@ impl Pair {
         let is_over = self.workload.app.closed.is_some() && self.broker.app.closed.is_some();
         if is_over && self.reconnect_at.is_none() {
             self.closed_sessions += 1;
-            self.reconnect_at = Some(now + ms(1 + self.rng.below(5000)));
+            self.reconnect_at = Some(now + ms(self.rng.u64(1..=5000)));
         }
         let next = self.next();
         assert!(next > now, "at {now:?} work is still due at {next:?}");
@@ -155,7 +156,7 @@ impl Pair {
             return;
         }
         self.workload.send(&mut self.client);
-        match self.rng.below(8) {
+        match self.rng.u64(..8) {
             _ if self.plan.resubscribes => (0..9).for_each(|index| {
                 self.workload.resubscribe(&mut self.client, index % 3);
             }),
@@ -163,7 +164,7 @@ impl Pair {
                 for _ in 0..8 {
                     self.workload.send(&mut self.client);
                 }
-                self.paused_until = Some(now + Duration::from_secs(10 + self.rng.below(110)));
+                self.paused_until = Some(now + Duration::from_secs(self.rng.u64(10..120)));
                 self.workload.is_paused = true;
             }
             4..=7 if self.plan.is_flaky => self.end_session(now),
@@ -176,23 +177,23 @@ impl Pair {
         let Some(mut action_interval) = self.plan.action_interval else { return Duration::MAX };
         if self.plan.chooses_ids && now < HOUR {
             // Fill the server's table of remembered ids during the first hour, so that it does not count
-            // as growth.
-            action_interval /= 20;
+            // as growth. This rate does so even if the first action comes after ten minutes.
+            action_interval /= 40;
         }
-        let per_mille = u32::try_from(500 + self.rng.below(1000)).expect("small");
+        let per_mille = self.rng.u32(500..1500);
         let at = now + action_interval * per_mille / 1000;
         let into_hour = ms(u64::try_from(at.as_millis()).expect("small") % 3_600_000);
         if into_hour < ACTIVE {
             return at;
         }
-        at.saturating_sub(into_hour) + HOUR + ms(self.rng.below(600_000))
+        at.saturating_sub(into_hour) + HOUR + ms(self.rng.u64(..600_000))
     }
 
     /// Ends the session with a disconnect or one of several kinds of connection loss.
     fn end_session(&mut self, now: Duration) {
         // Write first, so that frames are in flight when the connection ends.
         self.client_turn(now);
-        match self.rng.below(4) {
+        match self.rng.u64(..4) {
             0 => self.workload.disconnect(&mut self.client, now),
             1 | 3 if self.plan.may_lose_silently => {
                 self.is_silenced = true;
@@ -206,7 +207,7 @@ impl Pair {
                 self.down.discard_silently();
             }
             _ => {
-                let cut = if self.rng.below(2) == 0 { Cut::Reset } else { Cut::End };
+                let cut = if self.rng.bool() { Cut::Reset } else { Cut::End };
                 self.up.cut_in_half(now, cut);
                 self.down.cut_in_half(now, cut);
             }
@@ -285,7 +286,7 @@ fn pipes(plan: &Plan, rng: &mut Rng) -> [Pipe; 2] {
     let jitter = ms(plan.jitter);
     let mut pipe = || {
         let pipe = Pipe::new(plan.latency, capacity, Chunking::Writes);
-        pipe.without_record().jitter(jitter, rng.below(u64::MAX))
+        pipe.without_record().jitter(jitter, rng.u64(..))
     };
     [pipe(), pipe()]
 }

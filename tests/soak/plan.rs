@@ -29,16 +29,13 @@ const OFTEN: (u64, u32) = (20, 60_000);
 
 impl Plan {
     pub(crate) fn new(number: u64) -> Self {
-        let mut rng = Rng::new(number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        for _ in 0..8 {
-            rng.below(2);
-        }
+        let mut rng = Rng::with_seed(number);
         let beats_often = number % OFTEN.0 == 7;
         let mut beat = || match number {
             _ if number % MOST_OFTEN.0 == 3 => MOST_OFTEN.1,
             _ if beats_often => OFTEN.1,
-            _ if rng.below(8) == 0 => 0,
-            _ => u32::try_from(300_000 + rng.below(3_300_000)).expect("small"),
+            _ if rng.u64(..8) == 0 => 0,
+            _ => rng.u32(300_000..3_600_000),
         };
         let [client, server] = [(); 2].map(|()| HeartBeat { outgoing: beat(), incoming: beat() });
         let minutes = |minutes: u64| Some(Duration::from_secs(60 * minutes));
@@ -47,8 +44,8 @@ impl Plan {
             version: Version::ALL[usize::try_from(number % 3).expect("small")],
             client,
             server,
-            latency: Duration::from_millis(1 + rng.below(150)),
-            jitter: rng.below(200),
+            latency: Duration::from_millis(rng.u64(1..=150)),
+            jitter: rng.u64(..200),
             action_interval: match number % 8 {
                 _ if chooses_ids => minutes(1),
                 0..=4 => None,

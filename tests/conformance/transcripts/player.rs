@@ -4,11 +4,11 @@ use alloc::collections::VecDeque;
 use core::time::Duration;
 
 use bytes::Buf;
+use fastrand::Rng;
 use serde_json::Value;
 use stomp_proto::{Session, Version, VersionSet, websocket};
 use stomp_test::driver::Driver;
 use stomp_test::ms;
-use stomp_test::rng::Rng;
 
 use super::transcript::{Step, Transcript, contains, required_text, text, versions};
 use super::{client, server};
@@ -27,7 +27,7 @@ pub(crate) fn play(transcript: &Transcript) {
     let [client, server, websocket] =
         ["client", "server", "websocket"].map(|key| transcript.0.get(key));
     let subprotocol = websocket.map(|websocket| negotiate(websocket, &transcript.0["server"]));
-    for longest_read in [u64::MAX, 1, 7, 20] {
+    for longest_read in [usize::MAX, 1, 7, 20] {
         for (client, server) in [(client, None), (None, server), (client, server)] {
             let ends = (client.is_some(), server.is_some());
             // The test runner prints this if the test fails.
@@ -65,13 +65,13 @@ struct Endpoint<S, T> {
     /// Events that no step has checked yet.
     events: VecDeque<Value>,
     /// `None` means whole WebSocket messages.
-    longest_read: Option<u64>,
+    longest_read: Option<usize>,
     /// Whether some of its output is written later.
     writes_later: bool,
 }
 
 impl<S: Session<Instant = Duration>, T: Translator<S>> Endpoint<S, T> {
-    fn new((session, translator): (S, T), longest_read: Option<u64>) -> Self {
+    fn new((session, translator): (S, T), longest_read: Option<usize>) -> Self {
         let (driver, events) = (Driver::NEW, VecDeque::new());
         Self { session, translator, driver, now: ms(0), events, longest_read, writes_later: false }
     }
@@ -146,10 +146,10 @@ impl<S: Session<Instant = Duration>, T: Translator<S>> Endpoint<S, T> {
     }
 
     fn read(&mut self, mut bytes: &[u8]) {
-        let mut rng = Rng::new(bytes.len() as u64);
+        let mut rng = Rng::with_seed(bytes.len() as u64);
         while !bytes.is_empty() {
-            let len = self.longest_read.and_then(|max| usize::try_from(1 + rng.below(max)).ok());
-            let (read, rest) = bytes.split_at(len.unwrap_or(usize::MAX).min(bytes.len()));
+            let len = self.longest_read.map_or(usize::MAX, |max| rng.usize(1..=max));
+            let (read, rest) = bytes.split_at(len.min(bytes.len()));
             self.session.receive(read);
             self.poll();
             bytes = rest;

@@ -67,9 +67,8 @@ pub(super) fn on_each_network(heart_beat: HeartBeat, scenario: impl Fn(&mut Netw
 impl Network {
     fn new(heart_beat: HeartBeat, transport: Transport, seed: u64) -> Self {
         let now = Duration::ZERO;
-        // `Rng` ignores the lowest bit.
-        let mut rng = Rng::new(seed << 1);
-        let mut pick = |sizes: [usize; 3]| sizes[usize::try_from(rng.below(3)).unwrap()];
+        let mut rng = Rng::with_seed(seed);
+        let mut pick = |sizes: [usize; 3]| rng.choice(sizes).unwrap();
         let [client_limits, server_limits] = [Limits::CLIENT, Limits::SERVER].map(|base| Limits {
             max_inbox_len: pick([1, 300, base.max_inbox_len]),
             max_outbox_len: pick([1, 300, base.max_outbox_len]),
@@ -107,7 +106,7 @@ impl Network {
                     return;
                 }
             }
-            if self.rng.below(2) == 0 {
+            if self.rng.bool() {
                 self.client.advance(&mut self.server.output, self.now);
             } else {
                 self.server.advance(&mut self.client.output, self.now);

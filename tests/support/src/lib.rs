@@ -2,7 +2,6 @@
 //!
 //! | module | contents | used by |
 //! |---|---|---|
-//! | `rng` | seeded random numbers | `pipe`, `pair`, `soak` |
 //! | `choices` | choices made from a fuzz input; weighted steps | fuzz targets, properties |
 //! | `driver` | a driver loop that checks each result of `poll_io` | all below, `replay`, fuzz targets |
 //! | `pipe`, `heart_beat_check` | one direction of a connection, and a check of its heart-beats | `pair`, `soak` |
@@ -37,7 +36,6 @@ pub mod pair;
 pub mod peer;
 pub mod pipe;
 pub mod process;
-pub mod rng;
 pub mod server_end;
 
 use core::time::Duration;

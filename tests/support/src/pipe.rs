@@ -4,9 +4,9 @@ use alloc::collections::VecDeque;
 use core::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use fastrand::Rng;
 
 use crate::heart_beat_check::HeartBeatCheck;
-use crate::rng::Rng;
 
 /// How the stream is split into reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl Pipe {
             cut_kind: Cut::End,
             heart_beat_check: None,
             chunking,
-            rng: Rng::new(seed),
+            rng: Rng::with_seed(seed),
             write_outcome: WriteOutcome::Arrive,
             in_flight: VecDeque::with_capacity(IDLE_CAPACITY),
             waiting: 0,
@@ -126,7 +126,7 @@ impl Pipe {
     /// Adds at most `jitter` to the latency of each write.
     pub fn jitter(mut self, jitter: Duration, seed: u64) -> Self {
         self.jitter = jitter;
-        self.rng = Rng::new(seed);
+        self.rng = Rng::with_seed(seed);
         self
     }
 
@@ -194,7 +194,7 @@ impl Pipe {
     fn arrival(&mut self, now: Duration) -> Duration {
         let last = self.in_flight.back().map_or(Duration::ZERO, |(at, _)| *at);
         let jitter = u64::try_from(self.jitter.as_millis()).expect("small");
-        let jitter = if jitter == 0 { 0 } else { self.rng.below(jitter + 1) };
+        let jitter = self.rng.u64(..=jitter);
         last.max(now + self.latency + Duration::from_millis(jitter))
     }
 
@@ -215,10 +215,7 @@ impl Pipe {
         let count = match self.chunking {
             Chunking::Whole | Chunking::Writes => bytes.len(),
             Chunking::Bytes => 1,
-            Chunking::Random(_) => {
-                let extra = usize::try_from(self.rng.below(100)).expect("small");
-                bytes.len().min(1 + extra)
-            }
+            Chunking::Random(_) => bytes.len().min(self.rng.usize(1..=100)),
         };
         let mut chunk = bytes.split_to(count);
         if bytes.is_empty() {

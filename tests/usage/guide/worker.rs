@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
+use fastrand::Rng;
 use stomp_proto::client::Sent;
 use stomp_proto::codec::{DecodeError, DecodeErrorKind};
 use stomp_proto::server::{self, ConnectResponse, Delivery, SubscriptionId};
 use stomp_proto::{HeartBeat, ProtocolError, Server, ServerConfig};
-use stomp_test::rng::Rng;
 
 include!("../../../examples/programs/src/guide/worker.rs");
 
@@ -63,7 +63,7 @@ fn worker_keeps_no_receipt_id_or_token_of_a_closed_session() {
 fn worker_repeats_no_order_while_orders_keep_arriving() {
     let mut late_orders = 0;
     for seed in 0..100 {
-        let mut rng = Rng::new(2 * seed);
+        let mut rng = Rng::with_seed(seed);
         let (mut client, mut worker) = new();
         let mut queue = QuorumQueue::new();
         // Each direction takes two steps of 1 ms.
@@ -76,7 +76,7 @@ fn worker_repeats_no_order_while_orders_keep_arriving() {
             let reply = replies.pop_front().unwrap();
             requests.push_back(turn(&mut client, &mut worker, now, &reply).unwrap());
             let request = requests.pop_front().unwrap();
-            replies.push_back(queue.turn(now, &request, rng.below(4) == 0));
+            replies.push_back(queue.turn(now, &request, rng.u64(..4) == 0));
         }
         assert!(client.is_disconnect_confirmed(), "seed {seed}: {:?}", worker.end);
         assert!(queue.answers > 0, "seed {seed}");
