@@ -2,22 +2,14 @@
 //! `tests/data/README.md` documents the format.
 
 use std::collections::HashMap;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-}
-
-fn text(path: impl AsRef<Path>) -> String {
-    let path = root().join(path);
-    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
+use crate::{files, read, root};
 
 /// The tests of each clause, by its id.
 fn table() -> HashMap<String, Vec<String>> {
     let mut table = HashMap::new();
-    for (line, number) in text("tests/data/clauses.tsv").lines().zip(1..).skip(1) {
+    for (line, number) in read("tests/data/clauses.tsv").lines().zip(1..).skip(1) {
         let place = format!("tests/data/clauses.tsv:{number}");
         let [id, versions, _, _, _, _, tests] = line.split('\t').collect::<Vec<_>>()[..] else {
             panic!("{place}: not seven columns with tabs between them");
@@ -59,21 +51,9 @@ fn clauses(text: &str) -> Vec<String> {
     clauses
 }
 
-fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
-    for path in stomp_test::folder::entries(directory) {
-        if path.is_dir() {
-            if path.file_name().is_some_and(|name| name != "target") {
-                sources(&path, found);
-            }
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            found.push(path);
-        }
-    }
-}
-
 #[test]
 fn every_test_listed_for_a_clause_exists() {
-    let vectors = text("tests/data/codec-vectors.jsonl");
+    let vectors = read("tests/data/codec-vectors.jsonl");
     for (id, tests) in table() {
         for test in tests {
             if test == "vectors" {
@@ -82,7 +62,7 @@ fn every_test_listed_for_a_clause_exists() {
             }
             let (file, name) = test.split_once("::").unwrap_or_else(|| panic!("{id}: {test:?}"));
             let directory = if file.starts_with("src/") { "" } else { "tests" };
-            let source = text(Path::new(directory).join(file).with_extension("rs"));
+            let source = read(Path::new(directory).join(file).with_extension("rs"));
             let mut functions =
                 source.split("#[test]").skip(1).filter_map(|test| test.split_once("fn "));
             assert!(
@@ -96,13 +76,10 @@ fn every_test_listed_for_a_clause_exists() {
 #[test]
 fn every_clause_cited_by_a_test_exists() {
     let table = table();
-    let mut files = Vec::new();
-    for directory in ["src", "tests", "examples", "broker"] {
-        sources(&root().join(directory), &mut files);
-    }
+    let directories = ["src", "tests", "examples", "broker"].map(|name| root().join(name));
     let mut named = 0;
-    for file in files {
-        for line in text(&file).lines().map(str::trim) {
+    for file in directories.iter().flat_map(|directory| files(directory, "rs")) {
+        for line in read(&file).lines().map(str::trim) {
             let Some((_, rest)) =
                 line.strip_prefix("/// ").and_then(|comment| comment.split_once("requirement"))
             else {
