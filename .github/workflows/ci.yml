@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # .ci/released reads the released commits.
+          # .ci/lint compares the tree with an old commit.
           fetch-depth: 0
       - uses: actions/setup-node@v7
         with:
