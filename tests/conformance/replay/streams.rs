@@ -1,106 +1,76 @@
-//! Decodes the captures, and compares the result with `frames.tsv`, which an independent decoder wrote.
+//! Decodes the captures, and compares the result with that of the reference decoder.
 
-use stomp_proto::Role;
+use stomp_proto::codec::{DecoderConfig, MalformedHeader};
+use stomp_proto::{Limits, Role};
+use stomp_test::decoding::{Item, Outcome, Setup};
+use stomp_test::naive;
 
-use super::inspect::json::write_entry;
-use super::inspect::stream::{Entry, Happening};
-use super::inspect::timeline::Timeline;
-use super::inspect::transcript::Read;
 use super::recording::{self, Recording};
-
-/// One row per stream: file, connection, direction, frame count, line endings, commands, digest and error.
-fn table() -> impl Iterator<Item = &'static str> {
-    include_str!("../../captures/frames.tsv").lines().filter(|line| !line.starts_with('#'))
-}
 
 #[test]
 fn streams_decode_as_recorded_byte_by_byte_and_whole() {
-    let mut expected: Vec<_> = table().collect();
-    expected.sort_unstable();
-    let chunkings: [fn(&Recording) -> Vec<_>; 3] = [
-        |recording| recording.reads.iter().map(|read| (read.from, read.bytes.clone())).collect(),
-        |recording| {
-            recording
-                .reads
-                .iter()
-                .flat_map(|read| read.bytes.iter().map(|b| (read.from, vec![*b])))
-                .collect()
-        },
-        |recording| [Role::Client, Role::Server].map(|from| (from, recording.bytes(from))).into(),
-    ];
-    for reads in chunkings {
-        let mut rows: Vec<_> =
-            recording::all().flat_map(|recording| rows(recording, reads(recording))).collect();
-        rows.sort();
-        assert_eq!(rows.iter().zip(&expected).find(|(row, expected)| row != *expected), None);
-        assert_eq!(rows.len(), expected.len());
+    let mut frame_count = 0;
+    for (recording, from) in streams() {
+        let name = format!("{} from the {from:?}", recording.name());
+        let expected = decode(recording, from, naive::decode);
+        let whole = decode(recording, from, |bytes, setup| setup.decode([bytes]));
+        assert_eq!(whole, expected, "{name}");
+        let byte_by_byte = decode(recording, from, |bytes, setup| setup.decode(bytes.chunks(1)));
+        assert_eq!(byte_by_byte, expected, "{name}");
+
+        let frames: Vec<_> = expected.items.into_iter().filter(|item| *item != Item::Eol).collect();
+        let as_recorded = recording.frames(from).map(|frame| Item::from(frame.as_frame_ref()));
+        assert_eq!(as_recorded.collect::<Vec<_>>(), frames, "{name}");
+        frame_count += frames.len();
     }
+    assert_eq!(frame_count, 3056);
 }
 
 /// Two brokers relay a probe, and one client leaves a blank line out.
 #[test]
 fn only_four_non_probe_streams_fail_to_decode() {
-    let rows = table().map(|row| row.split('\t').collect::<Vec<_>>());
-    let broken =
-        rows.filter(|row| row[7] != "-" && (row[2] == "s2c" || !row[0].starts_with("raw-")));
+    let mut failed = Vec::new();
+    let mut failed_probes = 0;
+    for (recording, from) in streams() {
+        let Err(error) = decode(recording, from, naive::decode).finish else { continue };
+        if from == Role::Client && recording.capture.starts_with("raw-") {
+            failed_probes += 1;
+        } else {
+            failed.push(format!("{} {from:?} {:?}", recording.name(), error.kind));
+        }
+    }
     let expected = [
-        "raw-error-activemq.txt body_on_SUBSCRIBE/10 s2c NulInHead",
-        "raw-error-rabbitmq.txt body_on_SUBSCRIBE/10 s2c NulInHead",
-        "stomper-1.1-activemq.txt 1 c2s NulInHead",
-        "stomper-1.1-rabbitmq.txt 1 c2s NulInHead",
+        "raw-error-activemq body_on_SUBSCRIBE/10 Server NulInHead",
+        "raw-error-rabbitmq body_on_SUBSCRIBE/10 Server NulInHead",
+        "stomper-1.1-activemq 1 Client NulInHead",
+        "stomper-1.1-rabbitmq 1 Client NulInHead",
     ];
-    assert_eq!(
-        broken.map(|row| [row[0], row[1], row[2], row[7]].join(" ")).collect::<Vec<_>>(),
-        expected
-    );
+    assert_eq!(failed, expected);
+    assert_eq!(failed_probes, 90);
 }
 
-/// A row for each direction that has bytes.
-fn rows(recording: &Recording, reads: Vec<(Role, Vec<u8>)>) -> Vec<String> {
-    let (mut timeline, mut entries) = (Timeline::new(), Vec::new());
-    let mut sink = |entry| {
-        entries.push(entry);
-        Ok(())
+/// Both directions of every connection.
+fn streams() -> impl Iterator<Item = (&'static Recording, Role)> {
+    recording::all().flat_map(|recording| [(recording, Role::Client), (recording, Role::Server)])
+}
+
+/// Decodes what one end sent: its first frame without a version, and the rest with the agreed one.
+fn decode(recording: &Recording, from: Role, decoder: fn(&[u8], &Setup) -> Outcome) -> Outcome {
+    let (limits, malformed_header) = match from {
+        Role::Client => (Limits::SERVER, MalformedHeader::Reject),
+        Role::Server => (Limits::CLIENT, MalformedHeader::Keep),
     };
-    for (from, bytes) in reads {
-        timeline.receive(Read { line: 0, at_ms: 0, from, bytes }, &mut sink).expect("decoded");
+    let mut setup = Setup { version: None, config: DecoderConfig { limits, malformed_header } };
+    let bytes = recording.bytes(from);
+    if recording.version.is_none() {
+        return decoder(&bytes, &setup);
     }
-    timeline.finish(&mut sink).expect("decoded");
-    let directions = [(Role::Client, "c2s"), (Role::Server, "s2c")].into_iter();
-    let rows = directions.filter(|direction| !recording.bytes(direction.0).is_empty()).map(
-        |(from, name)| {
-            let cells =
-                describe(entries.iter().filter(|entry| entry.from == from).cloned().collect());
-            format!("{}.txt\t{}\t{name}\t{cells}", recording.capture, recording.connection)
-        },
-    );
-    rows.collect()
-}
-
-fn describe(mut entries: Vec<Entry>) -> String {
-    // Merge runs of line endings that the other direction has interrupted.
-    entries.dedup_by(|next, last| match (&mut last.happening, &next.happening) {
-        (Happening::Eols { count, .. }, Happening::Eols { count: more, .. }) => {
-            *count += more;
-            true
-        }
-        _ => false,
-    });
-    let (mut commands, mut eols, mut json, mut kind) = (Vec::new(), 0, Vec::new(), "-".to_owned());
-    for entry in entries {
-        match &entry.happening {
-            Happening::Frame(frame) => commands.push(frame.command().as_str()),
-            Happening::Eols { count, .. } => eols += count,
-            Happening::Error { error, .. } => {
-                // The table uses one name for an invalid and a conflicting `content-length`.
-                kind = format!("{:?}", error.kind).replace("Conflicting", "Invalid");
-                break;
-            }
-        }
-        write_entry(&Entry { at_ms: None, ..entry }, &mut json).expect("written");
-    }
-    let fnv_1a = json.iter().fold(0xcbf2_9ce4_8422_2325, |state: u64, byte| {
-        (state ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
-    });
-    format!("{}\t{eols}\t{}\t{fnv_1a:016x}\t{kind}", commands.len(), commands.join(" "))
+    let nul = bytes.iter().position(|byte| *byte == 0).expect("a handshake");
+    let (handshake, rest) = bytes.split_at(nul + 1);
+    let first = decoder(handshake, &setup);
+    assert_eq!(first.finish, Ok(()), "{}", recording.name());
+    setup.version = recording.version;
+    let mut outcome = decoder(rest, &setup);
+    outcome.items.splice(..0, first.items);
+    outcome
 }
