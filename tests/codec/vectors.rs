@@ -3,7 +3,7 @@
 use core::fmt::Debug;
 
 use crate::prelude::*;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const VECTORS: &str = include_str!("../data/codec-vectors.jsonl");
 
@@ -42,16 +42,32 @@ fn encode_vectors_hold() {
         let id = &vector["id"];
         let frame = crate::streams::built(&plain(&vector["frame"]));
         let version = version(&vector["ver"]).unwrap();
-        let content_length = match vector["opts"]["content_length"].as_str() {
-            None => ContentLength::Automatic,
-            Some("omit") => ContentLength::Omit,
-            Some(other) => panic!("{id}: {other}"),
+        let content_length = match &vector["opts"] {
+            Value::Null => ContentLength::Automatic,
+            opts if *opts == json!({ "content_length": "omit" }) => ContentLength::Omit,
+            other => panic!("{id}: {other}"),
         };
         let mut out = BytesMut::from("before");
         let result = encode(frame.as_frame_ref(), version, content_length, &mut out);
         let written = out.strip_prefix(b"before").unwrap();
         assert_eq!(written, bytes(&vector["out"]), "{id}");
         assert_eq!(result.err().map(variant).as_deref(), vector["err"].as_str(), "{id}");
+    }
+}
+
+/// The other tests would ignore a misspelled field or operation.
+#[test]
+fn vectors_have_only_known_fields() {
+    for line in VECTORS.lines() {
+        let vector: Value = serde_json::from_str(line).expect(line);
+        let known = match vector["op"].as_str() {
+            Some("decode") => "op id note ver malformed opts in eof frames kept rest err",
+            Some("encode") => "op id note ver opts frame out err",
+            _ => panic!("unknown operation in {line}"),
+        };
+        for field in vector.as_object().unwrap().keys() {
+            assert!(known.split(' ').any(|name| name == field), "unknown field {field} in {line}");
+        }
     }
 }
 

@@ -41,8 +41,12 @@ fn formatting_matches_the_vectors() {
 fn plans_match_the_vectors() {
     for vector in vectors("plan", 47) {
         let mut config = PlannerConfig::default();
-        let original = vector["variant"] == "original";
-        config.scheme = if original { Scheme::Original } else { Scheme::Current };
+        config.scheme = match string(&vector["variant"]) {
+            "original" => Scheme::Original,
+            "current" => Scheme::Current,
+            other => panic!("unknown variant {other}"),
+        };
+        let original = config.scheme == Scheme::Original;
         if let Some(exchange) = vector["topic"].as_str() {
             config.topic_exchange = exchange.into();
         }
@@ -73,6 +77,25 @@ fn plans_match_the_vectors() {
         match plan(&mut planner, &frame(command, &headers), generated) {
             Ok(actions) => assert_eq!(Value::Array(actions), vector["actions"], "{vector}"),
             Err(error) => assert_error(error.message(), &error.body(), &vector),
+        }
+    }
+}
+
+/// The other tests would ignore a misspelled field or operation.
+#[test]
+fn vectors_have_only_known_fields() {
+    for line in VECTORS.lines() {
+        let vector: Value = serde_json::from_str(line).expect(line);
+        let known = match vector["op"].as_str() {
+            Some("parse") => "op in out message body",
+            Some("format") => "op exchange key out",
+            Some("plan") => {
+                "op variant topic known subs frame destination headers actions message body"
+            }
+            _ => panic!("unknown operation in {line}"),
+        };
+        for field in vector.as_object().unwrap().keys() {
+            assert!(known.split(' ').any(|name| name == field), "unknown field {field} in {line}");
         }
     }
 }

@@ -13,6 +13,11 @@ fn sessions_match_every_transcript() {
     Transcript::all().iter().for_each(player::play);
 }
 
+#[test]
+fn transcripts_have_only_known_fields() {
+    Transcript::all().iter().for_each(Transcript::assert_known_fields);
+}
+
 /// Shows that the player can fail: it must notice a change to any expectation.
 #[test]
 fn a_changed_transcript_fails() {

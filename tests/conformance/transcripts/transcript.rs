@@ -7,6 +7,9 @@ use stomp_proto::{CloseReason, Frame, HeartBeat, Version, VersionSet};
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/transcripts");
 
+const ACTION_FIELDS: &str =
+    "ack body destination headers id message-id receipt subscription transaction";
+
 /// A transcript, as its file has it.
 pub(crate) struct Transcript(pub(crate) Value);
 
@@ -27,6 +30,34 @@ impl Transcript {
             Self(transcript)
         });
         files.collect()
+    }
+
+    /// Asserts that the player knows every field, because it would ignore a misspelled one. The
+    /// fields of an event need no list: an unknown one never matches.
+    pub(crate) fn assert_known_fields(&self) {
+        assert_fields(&self.0, "id title clauses websocket client server steps");
+        assert_fields(&self.0["client"], "versions heart-beat host login passcode");
+        assert_fields(&self.0["server"], "versions heart-beat session strict max-body-length");
+        assert!(self.0["client"].is_object() || self.0["server"].is_object(), "no end to play");
+        for Step { who, what, argument, whole } in self.steps() {
+            let keyword = if what == "acts" { who.to_owned() } else { format!("{who}-{what}") };
+            assert_fields(whole, &format!("{keyword} refused more"));
+            match (who, what) {
+                ("client" | "server", "acts") => {
+                    let action = argument.as_object().expect("an action");
+                    assert_eq!(action.len(), 1, "{whole}");
+                    for fields in action.values() {
+                        assert_fields(fields, ACTION_FIELDS);
+                    }
+                }
+                ("client" | "server", "writes") => {
+                    assert_fields(argument, "command headers suggested-message suggested-body");
+                }
+                ("client" | "server", "event" | "deadline" | "closes")
+                | ("time" | "connection", "acts") => {}
+                _ => panic!("unknown keyword in {whole}"),
+            }
+        }
     }
 
     pub(crate) fn steps(&self) -> impl Iterator<Item = Step<'_>> {
@@ -55,6 +86,14 @@ impl Transcript {
             }
         }
         all
+    }
+}
+
+/// Asserts that `value`, if it is an object, has only fields among the words of `known`.
+fn assert_fields(value: &Value, known: &str) {
+    let Some(object) = value.as_object() else { return };
+    for field in object.keys() {
+        assert!(known.split(' ').any(|name| name == field), "unknown field {field} in {value}");
     }
 }
 
