@@ -2,6 +2,8 @@
 
 use stomp_test::process::Program;
 
+use crate::listed::code_blocks;
+
 #[test]
 fn hello_prints_the_output_in_the_readme() {
     let end = Program::start(env!("CARGO_BIN_EXE_hello"), "").end();
@@ -11,5 +13,5 @@ fn hello_prints_the_output_in_the_readme() {
     assert!(connect.starts_with(r#"b"CONNECT\n"#), "{connect}");
     assert!(send.ends_with(r#"\n\nhello\0""#), "{send}");
     let readme = include_str!("../../../../README.md");
-    assert!(readme.contains(&format!("\n```text\n{}\n```\n", end.stdout.join("\n"))));
+    assert!(code_blocks(readme).contains(&("text".into(), end.stdout.join("\n") + "\n")));
 }

@@ -17,7 +17,6 @@ fn every_tcp_client_reports_a_refused_login() {
         env!("CARGO_BIN_EXE_by_hand"),
         env!("CARGO_BIN_EXE_client"),
         env!("CARGO_BIN_EXE_embassy"),
-        env!("CARGO_BIN_EXE_library"),
         env!("CARGO_BIN_EXE_smol"),
         env!("CARGO_BIN_EXE_tasks"),
         env!("CARGO_BIN_EXE_threads"),
@@ -44,10 +43,7 @@ pub(crate) fn assert_refused(program: Program, name: &str) {
     assert_eq!(end.status, Some(1), "{name}: {end:?}");
     let output = end.stdout.concat() + &end.stderr;
     assert!(output.contains("Bad CONNECT"), "{name}: {end:?}");
-    // The example library's error type has only the `message` header.
-    if name != env!("CARGO_BIN_EXE_library") {
-        assert!(output.contains("Access refused"), "{name}: {end:?}");
-    }
+    assert!(output.contains("Access refused"), "{name}: {end:?}");
 }
 
 /// Returns whether the program can miss a frame that was written just before this close. A close with

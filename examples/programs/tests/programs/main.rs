@@ -16,7 +16,6 @@ mod gateway_limits;
 mod gateway_unsubscribe;
 mod guide;
 mod hello;
-mod library;
 mod listed;
 mod login;
 mod publisher;

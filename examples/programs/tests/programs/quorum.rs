@@ -4,14 +4,12 @@
 use std::net::TcpStream;
 use std::time::Duration;
 
-use futures_util::{SinkExt, StreamExt};
-use stomp_programs::library::{Ack, Command, Connection, Options, Reply};
 use stomp_test::peer::LIMIT;
 use stomp_test::process::Program;
 use stomp_tokio::Client;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::broker::{Broker, Kind};
 
@@ -91,47 +89,6 @@ async fn check_worker(broker: &Broker, address: &str) {
         assert!(answered > 0, "round {round}");
         assert_eq!(answered + broker.drain(&orders).await.len(), sent, "round {round}");
     }
-}
-
-#[tokio::test]
-#[ignore = "needs STOMP_RABBITMQ"]
-async fn library_order_of_closing_repeats_no_message() {
-    let broker = Broker::connect(Kind::Quorum).await;
-    for round in 0..ROUNDS {
-        let orders = broker.queue().await;
-        let producer = Producer::start(&broker.client, &orders).await;
-        timeout(LIMIT, consume_backlog(&broker, &orders)).await.unwrap();
-        let sent = producer.stop().await;
-        assert_eq!(BACKLOG + broker.drain(&orders).await.len(), sent, "round {round}");
-    }
-}
-
-/// Acknowledges `BACKLOG` messages with the example library, and closes as its docs advise.
-async fn consume_backlog(broker: &Broker, queue: &str) {
-    let socket = broker.socket();
-    socket.set_nonblocking(true).unwrap();
-    let socket = tokio::net::TcpStream::from_std(socket).unwrap();
-    let options =
-        Options { host: "/", login: Some(("guest", "guest")), heart_beat: Duration::ZERO };
-    let mut connection = Connection::open(socket, options).await.unwrap();
-    let subscribe =
-        Command::Subscribe { id: "0".into(), destination: queue.into(), ack: Ack::Individual };
-    connection.send(subscribe.into()).await.unwrap();
-    let mut acknowledged = 0;
-    let mut confirmed = 0;
-    while confirmed < BACKLOG {
-        match connection.next().await.unwrap().unwrap() {
-            Reply::Message(message) if acknowledged < BACKLOG => {
-                let ack = Command::Ack { message: message.ack_id.unwrap(), transaction: None };
-                connection.feed(ack.with_receipt("ack")).await.unwrap();
-                acknowledged += 1;
-            }
-            Reply::Message(_) => {}
-            Reply::Receipt(_) => confirmed += 1,
-        }
-    }
-    connection.feed(Command::Unsubscribe { id: "0".into() }.into()).await.unwrap();
-    connection.close().await.unwrap();
 }
 
 /// Sends the backlog, and then further orders until it is stopped.

@@ -13,15 +13,14 @@ use tokio::time::{sleep, timeout};
 #[test]
 #[ignore = "needs STOMP_RABBITMQ"]
 fn tcp_clients_finish_their_sessions() {
-    for (path, last_line) in [
-        (env!("CARGO_BIN_EXE_by_hand"), "disconnected"),
-        (env!("CARGO_BIN_EXE_client"), "disconnected"),
-        (env!("CARGO_BIN_EXE_embassy"), "disconnected"),
-        (env!("CARGO_BIN_EXE_library"), "receipt goodbye"),
-        (env!("CARGO_BIN_EXE_smol"), "disconnected"),
+    for path in [
+        env!("CARGO_BIN_EXE_by_hand"),
+        env!("CARGO_BIN_EXE_client"),
+        env!("CARGO_BIN_EXE_embassy"),
+        env!("CARGO_BIN_EXE_smol"),
     ] {
         let program = Program::start(path, &address("STOMP_RABBITMQ").to_string());
-        assert_finishes(program, last_line, path);
+        assert_finishes(program, "disconnected", path);
     }
 }
 

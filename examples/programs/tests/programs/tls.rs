@@ -2,12 +2,12 @@
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::process::Command;
 
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use stomp_test::peer::{LIMIT, read_frame};
 use stomp_test::process::Program;
+use tempfile::tempdir;
 
 use crate::login::{assert_refused, refuse};
 
@@ -50,7 +50,9 @@ fn start(name: &str) -> (Program, StreamOwned<ServerConnection, TcpStream>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port().to_string();
     let identity = rcgen::generate_simple_self_signed([name.into()]).unwrap();
-    let ca_file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ca-{port}.pem"));
+    // The program reads the file before it connects.
+    let folder = tempdir().unwrap();
+    let ca_file = folder.path().join("ca.pem");
     std::fs::write(&ca_file, identity.cert.pem()).unwrap();
     let key = identity.signing_key.serialize_der().try_into().unwrap();
     let config =

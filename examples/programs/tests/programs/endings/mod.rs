@@ -17,7 +17,6 @@ use tokio::time::timeout;
 enum Program {
     Chat,
     Gateway,
-    Library,
     Server,
     Store,
 }
@@ -37,7 +36,7 @@ enum Sender {
 enum Ending {
     DisconnectAndWait,
     DisconnectAndClose,
-    /// On a WebSocket, this is a Close message. The library's caller closes the sink.
+    /// On a WebSocket, this is a Close message.
     HalfClose,
     Silence,
 }
@@ -55,7 +54,7 @@ enum Broker {
 
 use Broker::{ConfirmsDisconnectFirst, ConfirmsInOrder, GoesSilent, SendsNoReceipts};
 use Ending::{DisconnectAndClose, DisconnectAndWait, HalfClose, Silence};
-use Program::{Chat, Gateway, Library, Server, Store};
+use Program::{Chat, Gateway, Server, Store};
 use Sender::{FarBehind, NeverReads, ReadsAfterBatch, ReadsAsItGoes, Subscribed};
 
 #[derive(Clone, Copy, Debug)]
@@ -78,16 +77,14 @@ struct Outcome {
 
 fn table() -> Vec<Row> {
     let mut rows = Vec::new();
-    for program in [Chat, Gateway, Library, Server, Store] {
+    for program in [Chat, Gateway, Server, Store] {
         let mut add = |sender, ending, broker| rows.push(Row { program, sender, ending, broker });
         add(ReadsAfterBatch, DisconnectAndWait, ConfirmsInOrder);
         add(NeverReads, DisconnectAndWait, ConfirmsInOrder);
         let brokers: &[_] = match program {
             // These are the broker themselves.
             Chat | Server | Store => &[ConfirmsInOrder],
-            Gateway | Library => {
-                &[ConfirmsInOrder, ConfirmsDisconnectFirst, SendsNoReceipts, GoesSilent]
-            }
+            Gateway => &[ConfirmsInOrder, ConfirmsDisconnectFirst, SendsNoReceipts, GoesSilent],
         };
         for ending in [DisconnectAndWait, DisconnectAndClose, HalfClose, Silence] {
             for &broker in brokers {
@@ -95,10 +92,8 @@ fn table() -> Vec<Row> {
                 add(Subscribed, ending, broker);
             }
         }
-        match program {
-            Chat => add(FarBehind, DisconnectAndClose, ConfirmsInOrder),
-            Library => add(NeverReads, Silence, GoesSilent),
-            Gateway | Server | Store => {}
+        if program == Chat {
+            add(FarBehind, DisconnectAndClose, ConfirmsInOrder);
         }
     }
     rows
@@ -147,7 +142,6 @@ impl Row {
             match self.program {
                 Chat => programs::chat(self).await,
                 Gateway => programs::gateway(self).await,
-                Library => programs::library(self).await,
                 Server => programs::server(self).await,
                 Store => programs::store(self).await,
             }
@@ -213,11 +207,7 @@ impl Row {
     }
 
     fn sends_disconnect(self) -> bool {
-        match self.ending {
-            DisconnectAndWait | DisconnectAndClose => true,
-            HalfClose => self.program == Library,
-            Silence => false,
-        }
+        matches!(self.ending, DisconnectAndWait | DisconnectAndClose)
     }
 
     fn holds_disconnect(self) -> bool {

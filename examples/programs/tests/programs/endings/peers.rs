@@ -115,7 +115,7 @@ impl<O: Output> Connection<O> {
 }
 
 /// Writes and reads as `sender` does. Unless it `waits`, reading stops when writing is done.
-pub(super) async fn interleave(
+async fn interleave(
     sender: Sender,
     write: impl Future<Output = ()>,
     read: impl Future<Output = ()>,
@@ -159,7 +159,7 @@ impl Outcome {
         }
     }
 
-    pub(super) fn note_receipt(&mut self, id: &str) {
+    fn note_receipt(&mut self, id: &str) {
         match id.parse() {
             Ok(number) if !self.is_disconnect_confirmed => self.confirmed.push(number),
             _ => self.is_disconnect_confirmed |= id == "last",

@@ -5,16 +5,15 @@ use std::io;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use futures_util::{Sink, SinkExt, StreamExt};
-use stomp_programs::library::{self, Ack, Command, Options, Reply, Request};
+use futures_util::StreamExt;
 use stomp_programs::store::Store;
 use stomp_test::process::Program;
 use tokio::io::{DuplexStream, duplex};
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use super::peers::{Connection, Output, SUBSCRIBE, body, broker, interleave, number_in};
-use super::{Ending, Outcome, Row, Sender};
+use super::peers::{Connection, Output, SUBSCRIBE, broker, number_in};
+use super::{Outcome, Row};
 use crate::store::{drain, serve};
 
 #[expect(dead_code, reason = "the test replaces `main`")]
@@ -101,62 +100,6 @@ pub(super) async fn gateway(row: Row) -> Outcome {
         broker.await.unwrap()
     };
     Connection::bytes(sender).play(row, arrived).await
-}
-
-/// The sender is the library's caller. A SEND has arrived when the broker has read it.
-pub(super) async fn library(row: Row) -> Outcome {
-    let (socket, broker_end) = pipe();
-    let broker = tokio::spawn(broker(row, broker_end));
-    let options = Options { host: "/", login: None, heart_beat: Duration::from_secs(5) };
-    let (mut sink, mut stream) = library::Connection::open(socket, options).await.unwrap().split();
-    let mut outcome = Outcome::default();
-    let mut result = Ok(());
-    let write = async {
-        result = call_library(row, &mut sink).await;
-        if row.ending == Ending::Silence || row.sender == Sender::NeverReads {
-            sleep(LONG_PAUSE).await;
-        }
-    };
-    let read = async {
-        while let Some(reply) = stream.next().await {
-            match reply {
-                Ok(Reply::Receipt(id)) => outcome.note_receipt(&id),
-                Ok(Reply::Message(_)) => {}
-                Err(_) => outcome.has_error = true,
-            }
-        }
-    };
-    interleave(row.sender, write, read, row.awaits_answer()).await;
-    drop((sink, stream));
-    outcome.has_error |= result.is_err();
-    outcome.is_disconnect_confirmed |= row.ending == Ending::HalfClose && result.is_ok();
-    Outcome { arrived: broker.await.unwrap(), ..outcome }
-}
-
-async fn call_library<S: Sink<Request> + Unpin>(row: Row, sink: &mut S) -> Result<(), S::Error> {
-    if row.sender == Sender::Subscribed {
-        let command =
-            Command::Subscribe { id: "0".into(), destination: "/q".into(), ack: Ack::Auto };
-        sink.send(command.into()).await?;
-    }
-    for number in 0..row.count() {
-        // A caller that never reads can learn of a dead broker only from a later send.
-        if row.ending == Ending::Silence && number + 1 == row.count() {
-            sleep(LONG_PAUSE).await;
-        }
-        let command = Command::Send {
-            destination: "/q".into(),
-            headers: Vec::new(),
-            body: body(number).into(),
-            transaction: None,
-        };
-        sink.send(command.with_receipt(&row.receipt_id(number))).await?;
-    }
-    match row.ending {
-        Ending::HalfClose => sink.close().await,
-        Ending::Silence => Ok(()),
-        _ => sink.send(Command::Disconnect.with_receipt("last")).await,
-    }
 }
 
 /// A SEND has arrived when the server has printed it. Its last line is the close reason.
