@@ -1,4 +1,4 @@
-//! One-line error messages and their exit statuses.
+//! Error messages and their exit statuses.
 
 use core::fmt;
 use std::io;
@@ -16,13 +16,14 @@ const BODY_SHOWN: usize = 200;
 pub(crate) struct Failure {
     /// The exit status.
     pub(crate) status: u8,
+    /// Control characters that came from the broker or the arguments are escaped.
     text: String,
 }
 
 impl Failure {
     /// The session or the network failed.
     pub(crate) fn session(text: impl fmt::Display) -> Self {
-        Self { status: 1, text: text.to_string() }
+        Self { status: 1, text: visible(&text.to_string()) }
     }
 
     /// Describes a session that ended early. `error` is the socket's error, if any, and `rejected`
@@ -51,8 +52,9 @@ impl Failure {
         }
     }
 
-    fn usage(text: impl fmt::Display) -> Self {
-        Self { status: 2, text: text.to_string() }
+    /// The command line is invalid.
+    pub(crate) fn usage(text: impl fmt::Display) -> Self {
+        Self { status: 2, text: visible(&text.to_string()) }
     }
 }
 
@@ -64,9 +66,10 @@ pub(crate) fn unless_closed<T>(requested: Result<T, RequestError>) -> Result<(),
     }
 }
 
-impl From<lexopt::Error> for Failure {
-    fn from(error: lexopt::Error) -> Self {
-        Self::usage(error)
+impl From<clap::Error> for Failure {
+    fn from(error: clap::Error) -> Self {
+        let lines: Vec<_> = error.to_string().lines().map(visible).collect();
+        Self { status: 2, text: lines.join("\n") }
     }
 }
 
@@ -86,7 +89,6 @@ impl From<RequestError> for Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Escape control characters that came from the broker or the arguments.
-        f.write_str(&visible(&self.text))
+        f.write_str(&self.text)
     }
 }

@@ -62,10 +62,14 @@ pub(crate) fn run_with_warnings(
     out: &mut dyn Write,
     warn: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
-    let Some(options) = options::parse(args, passcode)? else {
-        return out.write_all(options::USAGE.as_bytes()).map_err(Failure::session);
+    let matches = match options::command().try_get_matches_from(args.into_iter().map(Into::into)) {
+        Err(help) if help.kind() == clap::error::ErrorKind::DisplayHelp => {
+            return write!(out, "{help}").map_err(Failure::session);
+        }
+        matches => matches?,
     };
-    let Options { address, config, destination, headers, action } = options;
+    let Options { address, config, destination, headers, action } =
+        options::validate(&matches, passcode).map_err(Failure::usage)?;
     // Validate the configuration before opening a connection.
     Client::new(config.clone(), Instant::now())?;
     let driver = || -> Result<_, Failure> {

@@ -2,10 +2,18 @@
 
 use std::io::{self, Write};
 
-use serde_json::Value;
+use serde::Serialize;
 use stomp_proto::client::Message;
 
-use super::visible::{visible, visible_json};
+use super::visible::{visible, write_json};
+
+#[derive(Serialize)]
+struct JsonMessage {
+    headers: Vec<[String; 2]>,
+    body: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    malformed: Vec<String>,
+}
 
 /// Prints the headers and body with control characters escaped.
 pub(crate) fn plain(message: &Message, out: &mut dyn Write) -> io::Result<()> {
@@ -26,17 +34,14 @@ pub(crate) fn plain(message: &Message, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out)
 }
 
-/// Prints one JSON object. It is formatted by hand to keep the order of its members.
+/// Prints one JSON object.
 pub(crate) fn json(message: &Message, out: &mut dyn Write) -> io::Result<()> {
-    let headers = message.headers().iter().map(|header| [header.name(), header.value()]);
-    let headers: Value = headers.collect();
-    let headers = visible_json(&headers.to_string());
-    let body = Value::from(message.body().escape_ascii().to_string());
-    write!(out, r#"{{"headers":{headers},"body":{body}"#)?;
+    let headers = message.headers().iter();
     let malformed = message.as_frame().malformed_headers();
-    let malformed: Vec<_> = malformed.map(|line| line.escape_ascii().to_string()).collect();
-    if !malformed.is_empty() {
-        write!(out, r#","malformed":{}"#, Value::from(malformed))?;
-    }
-    writeln!(out, "}}")
+    let message = JsonMessage {
+        headers: headers.map(|header| [header.name().into(), header.value().into()]).collect(),
+        body: message.body().escape_ascii().to_string(),
+        malformed: malformed.map(|line| line.escape_ascii().to_string()).collect(),
+    };
+    write_json(&message, out)
 }

@@ -1,5 +1,9 @@
 //! Escapes untrusted text so that it is safe to print to a terminal.
 
+use std::io::{self, Write};
+
+use serde::Serialize;
+
 /// Returns `text` with every misleading character escaped.
 pub(crate) fn visible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
@@ -34,8 +38,9 @@ pub(crate) fn is_misleading(character: char) -> bool {
         )
 }
 
-/// Escapes the misleading characters that JSON allows unescaped.
-pub(crate) fn visible_json(json: &str) -> String {
+/// Writes a line of JSON, and escapes the misleading characters that JSON allows unescaped.
+pub(crate) fn write_json(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
+    let json = serde_json::to_string(value)?;
     let mut shown = String::with_capacity(json.len());
     for character in json.chars() {
         if is_misleading(character) {
@@ -46,5 +51,5 @@ pub(crate) fn visible_json(json: &str) -> String {
             shown.push(character);
         }
     }
-    shown
+    writeln!(out, "{shown}")
 }

@@ -2,55 +2,70 @@
 
 use std::io::{self, Write};
 
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::json;
 use stomp_proto::Frame;
 use stomp_proto::codec::DecodeErrorKind;
 use stomp_proto::frame::Role;
 
 use super::stream::{Entry, Happening};
 use super::transcript::Title;
-use super::visible::visible_json;
+use super::visible::write_json;
+
+#[derive(Serialize)]
+struct Line {
+    from: &'static str,
+    #[serde(flatten)]
+    content: Content,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at_ms: Option<u64>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Content {
+    Frame {
+        command: &'static str,
+        headers: Vec<[String; 2]>,
+        body: String,
+        body_len: usize,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        malformed: Vec<String>,
+    },
+    Eols {
+        eols: u64,
+    },
+    Error {
+        error: String,
+        offset: u64,
+    },
+}
 
 /// Writes the line that starts a connection.
 pub(crate) fn write_title(title: &Title, out: &mut dyn Write) -> io::Result<()> {
-    let name = Value::from(&*title.name).to_string();
-    writeln!(out, r#"{{"connection":{}}}"#, visible_json(&name))
+    write_json(&json!({ "connection": title.name }), out)
 }
 
-/// Writes one line. Its members have a fixed order, which a map would not keep.
 pub(crate) fn write_entry(entry: &Entry, out: &mut dyn Write) -> io::Result<()> {
-    write!(out, r#"{{"from":"{}""#, role_name(entry.from))?;
-    match &entry.happening {
-        Happening::Frame(frame) => write_frame(frame, out)?,
-        Happening::Eols { count, .. } => write!(out, r#","eols":{count}"#)?,
+    let content = match &entry.happening {
+        Happening::Frame(frame) => frame_content(frame),
+        Happening::Eols { count, .. } => Content::Eols { eols: *count },
         Happening::Error { error, .. } => {
-            write!(out, r#","error":"{}","offset":{}"#, kind_name(error.kind), error.offset)?;
+            Content::Error { error: kind_name(error.kind), offset: error.offset }
         }
-    }
-    if let Some(at_ms) = entry.at_ms {
-        write!(out, r#","at_ms":{at_ms}"#)?;
-    }
-    writeln!(out, "}}")
+    };
+    write_json(&Line { from: role_name(entry.from), content, at_ms: entry.at_ms }, out)
 }
 
-fn write_frame(frame: &Frame, out: &mut dyn Write) -> io::Result<()> {
-    let headers = frame.headers().iter().map(|header| [header.name(), header.value()]);
-    let headers: Value = headers.collect();
-    let headers = visible_json(&headers.to_string());
-    let body = frame.body();
-    write!(out, r#","command":"{}","headers":{headers},"body":"#, frame.command())?;
-    // Stream the body, because escaping can make it five times as long.
-    serde_json::to_writer(&mut *out, &format_args!("{}", body.escape_ascii()))?;
-    write!(out, r#","body_len":{}"#, body.len())?;
-    let malformed: Vec<Value> = frame.malformed_headers().map(escaped).collect();
-    if !malformed.is_empty() {
-        write!(out, r#","malformed":{}"#, Value::from(malformed))?;
+fn frame_content(frame: &Frame) -> Content {
+    let headers = frame.headers().iter();
+    Content::Frame {
+        command: frame.command().as_str(),
+        headers: headers.map(|header| [header.name().into(), header.value().into()]).collect(),
+        body: frame.body().escape_ascii().to_string(),
+        body_len: frame.body().len(),
+        malformed: frame.malformed_headers().map(|line| line.escape_ascii().to_string()).collect(),
     }
-    Ok(())
-}
-
-fn escaped(bytes: &[u8]) -> Value {
-    bytes.escape_ascii().to_string().into()
 }
 
 fn role_name(role: Role) -> &'static str {

@@ -4,16 +4,14 @@
 //! cargo run --example inspect -- tests/captures/stomp.py-1.2-rabbitmq.txt
 //! ```
 
-mod foreign;
-mod hex;
-mod hints;
 pub(crate) mod json;
-mod line_endings;
+mod lines;
 mod options;
 mod plain;
 pub(crate) mod stream;
 pub(crate) mod timeline;
 pub(crate) mod transcript;
+mod tshark;
 #[path = "../client/visible.rs"]
 mod visible;
 
@@ -21,32 +19,31 @@ use core::error::Error;
 use std::env;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Read, Write};
+use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-use line_endings::CrToLf;
-use options::{Options, Request};
+use options::Options;
 use stomp_proto::Role;
 use stream::{Entry, Happening, Stream, VersionSource};
 use timeline::{Runs, Timeline};
 use transcript::{Line, Reader, Title};
 use visible::visible;
 
-/// The number of bytes needed to detect the input format.
-const START_LEN: usize = 18;
+/// The number of characters that identify the format, and the sender of raw bytes.
+const START_LEN: usize = "connection ".len();
 
 /// The size of the read buffer.
 const READ_LEN: usize = 16 << 10;
-
-/// Some editors put this at the start of a text file.
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 fn main() -> ExitCode {
     match run(env::args_os().skip(1), &mut io::stdin().lock(), &mut io::stdout().lock()) {
         Ok(Verdict::Valid) => ExitCode::SUCCESS,
         Ok(Verdict::Broken) => ExitCode::from(1),
         Err(failure) => {
+            if let Some(usage) = failure.downcast_ref::<clap::Error>() {
+                usage.exit();
+            }
             // A failure to write to standard error cannot be reported.
             let _ = writeln!(io::stderr(), "inspect: {}", visible(&failure.to_string()));
             ExitCode::from(2)
@@ -69,12 +66,13 @@ pub(crate) fn run(
     stdin: &mut dyn Read,
     out: &mut dyn Write,
 ) -> Result<Verdict, Box<dyn Error>> {
-    let options = match options::parse(args)? {
-        Request::Help => {
-            unless_closed(out.write_all(options::USAGE.as_bytes()))?;
+    let options = match options::parse(args) {
+        Ok(options) => options,
+        Err(help) if help.kind() == clap::error::ErrorKind::DisplayHelp => {
+            unless_closed(write!(out, "{help}"))?;
             return Ok(Verdict::Valid);
         }
-        Request::Inspect(options) => options,
+        Err(usage) => return Err(usage.into()),
     };
     let file = match options.file.to_string_lossy() {
         file if file == "-" => "standard input".into(),
@@ -88,10 +86,6 @@ pub(crate) fn run(
         Err(Failure::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {}
         Err(Failure::Output(error)) => return Err(error.into()),
         Err(Failure::Input(error)) => return Err(format!("{file}: {error}").into()),
-        Err(Failure::Foreign(hint)) => return Err(format!("{file} is {hint}").into()),
-        Err(Failure::Malformed(number, why)) => {
-            return Err(format!("line {number} of the transcript is malformed: {why}").into());
-        }
         Err(Failure::Usage(failure)) => return Err(failure.into()),
     }
     Ok(output.verdict())
@@ -101,25 +95,12 @@ pub(crate) fn run(
 enum Failure {
     Input(io::Error),
     Output(io::Error),
-    /// The input has an unsupported format. The text names it and a remedy.
-    Foreign(String),
-    /// The line of the transcript, counted from 1, and what is wrong with it.
-    Malformed(usize, &'static str),
     Usage(&'static str),
 }
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         Self::Output(error)
-    }
-}
-
-impl From<transcript::Failure> for Failure {
-    fn from(failure: transcript::Failure) -> Self {
-        match failure {
-            transcript::Failure::Input(error) => Self::Input(error),
-            transcript::Failure::Malformed(number, why) => Self::Malformed(number, why),
-        }
     }
 }
 
@@ -130,66 +111,35 @@ fn open<'a>(file: &Path, stdin: &'a mut dyn Read) -> io::Result<Box<dyn Read + '
     Ok(Box::new(File::open(file)?))
 }
 
-/// Detects the input format and prints frames as they are read, buffering at most one.
+/// Prints frames as they are read.
 fn inspect(
     input: &mut dyn Read,
     options: &Options,
     output: &mut Output<'_>,
 ) -> Result<(), Failure> {
     let start = read_start(input).map_err(Failure::Input)?;
-    let text = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&start);
-    let is_followed = text.trim_ascii_start().starts_with(hex::RULE);
-    // A capture that starts inside a body can look like a hex dump, but only frames contain NUL.
-    let is_dump = (is_followed || hex::is_hex(text))
-        && !start.contains(&0)
-        && !file_has_nul(&options.file).map_err(Failure::Input)?;
-    if is_dump && is_followed {
-        return inspect_followed(CrToLf::new(text.chain(input)), options, output);
+    let text = first_text(&start);
+    let input = start.as_slice().chain(input);
+    if text.starts_with(tshark::RULE) {
+        return inspect_tshark(input, options, output);
     }
-    if is_dump {
-        return inspect(
-            &mut hex::OneDirection::new(BufReader::new(CrToLf::new(text.chain(input)))),
-            options,
-            output,
-        );
-    }
-    if transcript::is_transcript(text) {
+    if text.starts_with('#') || text.starts_with("connection ") {
         if options.from.is_some() || options.version.is_some() {
             return Err(Failure::Usage(
                 "--from and --version are not for transcripts, which tell both",
             ));
         }
-        return inspect_transcript(CrToLf::new(text.chain(input)), output);
-    }
-    if let Some(hint) = foreign::hint(&start) {
-        return Err(Failure::Foreign(hint));
+        return inspect_transcript(input, output);
     }
     let from = options.from.unwrap_or_else(|| stream::likely_sender(&start));
     let version = options.version.unwrap_or(VersionSource::Announced);
-    inspect_stream(start.as_slice().chain(input), Stream::new(from, version), output)
+    inspect_stream(input, Stream::new(from, version), output)
 }
 
-/// Searches a regular file for NUL. Returns `false` for a pipe, which can be read only once.
-fn file_has_nul(path: &Path) -> io::Result<bool> {
-    // On some systems, reopening /dev/stdin shares its read position.
-    if path == Path::new("-") || path.starts_with("/dev") || !path.is_file() {
-        return Ok(false);
-    }
-    let mut file = BufReader::new(File::open(path)?);
-    loop {
-        let chunk = file.fill_buf()?;
-        if chunk.is_empty() || chunk.contains(&0) {
-            return Ok(!chunk.is_empty());
-        }
-        let len = chunk.len();
-        file.consume(len);
-    }
-}
-
-/// Reads enough input to detect its format.
+/// Reads enough input to identify its format.
 fn read_start(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
-    while !is_identifiable(&start) && start.len() < READ_LEN {
+    while first_text(&start).chars().count() <= START_LEN && start.len() < READ_LEN {
         let mut chunk = [0; READ_LEN];
         match input.read(&mut chunk) {
             Ok(0) => break,
@@ -201,27 +151,24 @@ fn read_start(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-fn is_identifiable(start: &[u8]) -> bool {
-    // Only the headers of an HTTP request show whether it opens a WebSocket.
-    if start.starts_with(b"GET ") {
-        return start.windows(4).any(|window| window == b"\r\n\r\n");
-    }
-    // Heart-beats may precede the first frame.
-    start.trim_ascii_start().len() >= START_LEN
+/// Returns the start of the input as text, after any blank lines or heart-beats.
+fn first_text(start: &[u8]) -> String {
+    let (text, ..) = encoding_rs::UTF_8.decode(start);
+    text.trim_ascii_start().to_owned()
 }
 
 fn inspect_transcript(input: impl Read, output: &mut Output<'_>) -> Result<(), Failure> {
-    let mut reader = Reader::new(BufReader::with_capacity(READ_LEN, input));
+    let mut reader = Reader::new(input);
     let mut timeline: Option<Timeline> = None;
     loop {
         let line = match reader.next_line() {
             Ok(line) => line,
-            Err(failure) => {
+            Err(error) => {
                 if let Some(mut timeline) = timeline {
                     timeline.pause(&mut |entry| output.entry(&entry))?;
                 }
                 output.out.flush()?;
-                return Err(failure.into());
+                return Err(Failure::Input(error));
             }
         };
         match line {
@@ -250,18 +197,18 @@ fn inspect_transcript(input: impl Read, output: &mut Output<'_>) -> Result<(), F
 }
 
 /// Prints both directions of a connection that tshark has followed.
-fn inspect_followed(
+fn inspect_tshark(
     input: impl Read,
     options: &Options,
     output: &mut Output<'_>,
 ) -> Result<(), Failure> {
-    let mut reader = hex::Reader::new(BufReader::new(input));
+    let mut reader = tshark::Reader::new(input);
     let mut timeline = Timeline::without_times(options.version);
     let mut is_client_indented = options.from.map(|first| first == Role::Server);
     let mut print = |entry| output.entry(&entry);
     loop {
-        let hex::Piece { is_indented, bytes } = match reader.next_piece() {
-            Ok(Some(piece)) => piece,
+        let tshark::Packet { is_indented, bytes, line } = match reader.next_packet() {
+            Ok(Some(packet)) => packet,
             Ok(None) => break,
             Err(error) => {
                 timeline.pause(&mut print)?;
@@ -275,8 +222,7 @@ fn inspect_followed(
         }
         let is_client = is_indented == is_client_indented.unwrap_or(false);
         let from = if is_client { Role::Client } else { Role::Server };
-        timeline
-            .receive(transcript::Read { at_ms: 0, from, bytes, line: reader.line }, &mut print)?;
+        timeline.receive(transcript::Read { at_ms: 0, from, bytes, line }, &mut print)?;
     }
     timeline.finish(&mut print)?;
     Ok(output.out.flush()?)

@@ -3,58 +3,33 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use lexopt::{Arg, Error, Parser, ValueExt};
+use clap::{Command, arg, value_parser};
 use stomp_proto::Version;
 use stomp_proto::frame::Role;
 
 use super::stream::VersionSource;
 
-pub(crate) const USAGE: &str = "\
-Prints recorded STOMP traffic.
+const FORMATS: &str = r"FILE has one of three formats. The two text formats may be in UTF-8 or UTF-16, with LF or CRLF.
 
-Usage: inspect [--json] [--version 1.0|1.1|1.2|pre] [--from client|server] FILE
-       inspect [--json] TRANSCRIPT
-
-FILE holds the bytes of one direction: raw, or as xxd, xxd -p or hexdump -C print them. - is standard
-input, which may be a pipe: each frame is printed at once, and only one is kept in memory.
-TRANSCRIPT holds both directions in time order:
+1. A transcript starts with # or connection, and holds both directions in time order:
 
     # STOMP transcript
     connection NAME tcp|ws
-    4 c2s CONNECT\\naccept-version:1.2\\nhost:h\\n\\n\\x00
-    7 s2c CONNECTED\\nversion:1.2\\n\\n\\x00
+    4 c2s CONNECT\naccept-version:1.2\nhost:h\n\n\x00
+    7 s2c CONNECTED\nversion:1.2\n\n\x00
     9 c2s
 
-A line is a read: milliseconds, c2s (client to server) or s2c, and the bytes as Rust's escape_ascii
-writes them; without bytes it is the end of that direction. There may be several connections.
-Whitespace at the end of a line is data, except for as much as the connection line also ends with.
+   A line is a read: milliseconds, c2s (client to server) or s2c, and the bytes as Rust's
+   escape_ascii writes them. Without bytes, it is the end of that direction. There may be several
+   connections. Whitespace at the end of a line is data, unless the connection line ends with it too.
 
-Input that contains a NUL is never read as a hex dump; of a pipe, only the first read is checked.
-
-A pcap file holds packets. This prints both directions of its first connection; --from then says who
-tshark's Node 0 is:
+2. The output of tshark starts with a line of =. This prints the first connection of a pcap file:
 
     tshark -r FILE -q -z follow,tcp,raw,0 | inspect -
 
-Options:
-    --json     Print JSON, one object per line, for machines: lossless, so credentials too are shown.
-    --version  The STOMP version of all of FILE; pre means that none is agreed yet.
-               Default: pre, and then the version of CONNECTED, or the highest one that CONNECT
-               or STOMP offers. Give it for a capture that starts after the handshake: without a
-               version, header escapes are not decoded.
-    --from     Who sent FILE: a malformed header line is an error from a client and kept apart from
-               a server. Default: server if FILE starts with a server command, else client.
-    --help     Print this.
+3. Anything else is the raw bytes of one direction. Convert a hex dump with xxd -r or xxd -r -p.
 
-Exit status: 0 if all was decoded, 1 if a direction ended with an error, 2 for any other failure.
-";
-
-/// The action that the arguments select.
-#[derive(Debug)]
-pub(crate) enum Request {
-    Help,
-    Inspect(Options),
-}
+Exit status: 0 if all was decoded, 1 if a direction ended with an error, 2 for any other failure.";
 
 #[derive(Debug)]
 pub(crate) struct Options {
@@ -65,24 +40,38 @@ pub(crate) struct Options {
 }
 
 /// Parses the arguments after the program name.
-pub(crate) fn parse(args: impl IntoIterator<Item: Into<OsString>>) -> Result<Request, Error> {
-    let mut parser = Parser::from_args(args);
-    let mut json = false;
-    let mut version = None;
-    let mut from = None;
-    let mut file = None;
-    while let Some(arg) = parser.next()? {
-        match arg {
-            Arg::Short('h') | Arg::Long("help") => return Ok(Request::Help),
-            Arg::Long("json") => json = true,
-            Arg::Long("version") => version = Some(parser.value()?.parse_with(version_source)?),
-            Arg::Long("from") => from = Some(parser.value()?.parse_with(role)?),
-            Arg::Value(value) if file.is_none() => file = Some(PathBuf::from(value)),
-            _ => return Err(arg.unexpected()),
-        }
-    }
-    let file = file.ok_or("no FILE given, see --help")?;
-    Ok(Request::Inspect(Options { json, version, from, file }))
+pub(crate) fn parse(args: impl IntoIterator<Item: Into<OsString>>) -> Result<Options, clap::Error> {
+    let mut matches = command().try_get_matches_from(args.into_iter().map(Into::into))?;
+    Ok(Options {
+        json: matches.get_flag("json"),
+        version: matches.remove_one("version"),
+        from: matches.remove_one("from"),
+        file: matches.remove_one("FILE").unwrap_or_default(),
+    })
+}
+
+fn command() -> Command {
+    let file = arg!(<FILE>).value_parser(value_parser!(PathBuf)).help(
+        "The recording, or - for standard input. That may be a pipe: each frame is printed at once,\n\
+         and only one frame and one line of text are kept in memory.",
+    );
+    let json = arg!(--json "Print lossless JSON, one object per line. It shows credentials too.");
+    let version = arg!(--version <VERSION>).value_parser(version_source).help(
+        "The STOMP version of all of FILE: 1.0, 1.1, 1.2, or pre if none is agreed yet. Default: pre,\n\
+         and then the version of CONNECTED, or the highest one that CONNECT or STOMP offers. Give it\n\
+         for a capture that starts after the handshake, or header escapes are not decoded.",
+    );
+    let from = arg!(--from <ROLE>).value_parser(role).help(
+        "Who sent FILE, or who tshark's Node 0 is: client or server. A malformed header line is an\n\
+         error only from a client. Default: server if FILE starts with a server command, else client.",
+    );
+    Command::new("inspect")
+        .about("Prints recorded STOMP traffic.")
+        .after_help(FORMATS)
+        .no_binary_name(true)
+        .args_override_self(true)
+        .next_line_help(true)
+        .args([file, json, version, from])
 }
 
 fn version_source(value: &str) -> Result<VersionSource, &'static str> {

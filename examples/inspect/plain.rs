@@ -2,11 +2,10 @@
 
 use std::io::{self, Write};
 
+use stomp_proto::Frame;
 use stomp_proto::codec::DecodeErrorKind;
 use stomp_proto::frame::{Role, name};
-use stomp_proto::{Command, Frame};
 
-use super::hints::Hint;
 use super::stream::{Entry, Happening};
 use super::transcript::Title;
 use super::visible::is_misleading;
@@ -31,7 +30,7 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut dyn Write) -> io::Result<()> 
     write!(out, "{time}{} ", arrow(entry.from))?;
     match &entry.happening {
         Happening::Frame(frame) => write_frame(frame, time.len() + 4, out),
-        Happening::Error { error, foreign, line, hint } => {
+        Happening::Error { error, foreign, line } => {
             let what = foreign.as_ref().map_or_else(|| error.to_string(), ToString::to_string);
             let place = line.map(|line| format!(", in line {line} of the input"));
             write!(out, "error: {}{}", visible(&what), place.unwrap_or_default())?;
@@ -39,9 +38,9 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut dyn Write) -> io::Result<()> 
             if line.is_none() && matches!(error.kind, DecodeErrorKind::TooManyEols { .. }) {
                 write!(out, "; if the capture starts after the handshake, pass --version")?;
             }
-            if let Some(hint) = hint {
-                // Only a transcript has times.
-                write_hint(hint, entry.at_ms.is_some(), out)?;
+            if line.is_none() && foreign.is_none() && error.kind == DecodeErrorKind::UnknownCommand
+            {
+                write!(out, "; the input was read as raw STOMP, see --help for the other formats")?;
             }
             writeln!(out)
         }
@@ -53,30 +52,6 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut dyn Write) -> io::Result<()> 
                 }
                 _ => writeln!(out),
             }
-        }
-    }
-}
-
-fn write_hint(hint: &Hint, is_transcript: bool, out: &mut dyn Write) -> io::Result<()> {
-    match hint {
-        Hint::WebSocket => write!(out, "; this opens a WebSocket, which inspect does not decode"),
-        Hint::Whitespace if is_transcript => {
-            write!(out, "; that line ends with whitespace, which is read as data")
-        }
-        Hint::Whitespace => write!(out, "; whitespace stands where a command should"),
-        Hint::UnknownCommand(word) if word.is_empty() => Ok(()),
-        Hint::UnknownCommand(word) => {
-            write!(out, "; the line starts with \"{}\"", visible(word))?;
-            if word.parse::<Command>().is_err() && word.to_uppercase().parse::<Command>().is_ok() {
-                write!(out, ", but commands are upper case")?;
-            }
-            Ok(())
-        }
-        Hint::NoNul => {
-            write!(
-                out,
-                "; no NUL has been read: it ends each frame, and copied text often loses it"
-            )
         }
     }
 }

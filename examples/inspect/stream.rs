@@ -9,8 +9,6 @@ use stomp_proto::{
     ProtocolError, Server, ServerConfig, Version, VersionSet, client, server,
 };
 
-use super::hints::Hint;
-
 /// The number of initial bytes kept for protocol detection.
 const KEPT_LEN: usize = 1024;
 
@@ -38,7 +36,6 @@ pub(crate) enum Happening {
         foreign: Option<ForeignProtocol>,
         /// The line of the input, if that is text with both directions.
         line: Option<usize>,
-        hint: Option<Hint>,
     },
 }
 
@@ -70,7 +67,6 @@ pub(crate) struct Stream {
     version_source: VersionSource,
     version: Option<Version>,
     has_failed: bool,
-    has_nul: bool,
     start: Vec<u8>,
     /// The line of the input that the last bytes are from.
     pub(crate) line: Option<usize>,
@@ -84,7 +80,6 @@ impl Stream {
             version_source,
             version: None,
             has_failed: false,
-            has_nul: false,
             start: Vec::new(),
             line: None,
         };
@@ -108,7 +103,6 @@ impl Stream {
         if was_undecided && !is_given && starts_mid_session(&self.start) == Some(true) {
             self.lift_handshake_limits(known_len);
         }
-        self.has_nul = self.has_nul || bytes.contains(&0);
         self.decoder.push(bytes);
         while !self.has_failed {
             match self.decoder.next_item() {
@@ -167,8 +161,7 @@ impl Stream {
 
     fn fail(&mut self, error: DecodeError, at_ms: Option<u64>, entries: &mut Vec<Entry>) {
         let foreign = foreign_protocol(self.from, &self.start);
-        let hint = Hint::find(&error, foreign.as_ref(), self.decoder.buffer(), self.has_nul);
-        let happening = Happening::Error { error, foreign, line: self.line, hint };
+        let happening = Happening::Error { error, foreign, line: self.line };
         self.add(happening, at_ms, entries);
         self.has_failed = true;
     }

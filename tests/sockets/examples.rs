@@ -61,6 +61,8 @@ fn options_become_connect_headers() {
         ("--", None, plain),
         ("--", Some("unused"), plain),
         ("--login alice --versions 1.2,1.1 --host /", Some(PASSCODE), alice),
+        // The last value counts, and it may start with a hyphen.
+        ("--host a --host -b", None, "accept-version:1.0,1.1,1.2 host:-b"),
         ("--heart-beat 1,2 --login= --passcode hush", Some("overridden"), &nameless),
     ] {
         let run = move |args: &str| run(args, variable, &mut io::sink());
@@ -355,36 +357,39 @@ fn connection_failure_is_printed_on_one_line() {
 }
 
 #[test]
-fn usage_errors_are_one_line() {
+fn usage_errors_name_their_cause() {
     let cases = [
-        ("", "no ADDR given, see --help"),
-        ("h:1", "no send or subscribe given, see --help"),
-        ("h:1 send", "no DESTINATION given, see --help"),
+        ("", "not provided:\n  <ADDR>"),
+        ("--pascode=secret", "unexpected argument '--pascode'"),
+        ("h:1", "not provided:\n  <ACTION>"),
+        ("h:1 send", "not provided:\n  <DESTINATION>"),
         ("h send /q", r#""h" is not HOST:PORT"#),
         (":1 send /q", r#"":1" is not HOST:PORT"#),
         ("h:65536 send /q", r#""h:65536" is not HOST:PORT"#),
         ("h:1 receive /q", r#""receive" is neither send nor subscribe"#),
         ("h:1 send /q x y", r#"unexpected argument "y""#),
         ("h:1 subscribe /q x", r#"unexpected argument "x""#),
-        ("h:1 send /q --loud", "invalid option '--loud'"),
-        ("h:1 send /q --lo\nud", r"invalid option '--lo\nud'"),
-        ("h:1 send /q --host", "missing argument for option '--host'"),
+        ("h:1 send /q --loud", "unexpected argument '--loud'"),
+        ("h:1 send /q --lo\u{202e}ud", r"unexpected argument '--lo\u{202e}ud'"),
+        ("h:1 send /q --host", "a value is required for '--host <VHOST>'"),
         ("h:1 send /q --json", "--ack, --count and --json are for subscribe"),
-        ("h:1 send /q --json=1", r#"unexpected argument for option '--json': "1""#),
+        ("h:1 send /q --json=1", "unexpected value '1' for '--json'"),
         ("h:1 send /q --login a", "--login without --passcode or STOMP_PASSCODE"),
         ("h:1 send /q --passcode p", "--passcode without --login"),
-        ("--header secret", "--header needs NAME:VALUE"),
-        ("--header :x", "--header needs NAME:VALUE"),
-        ("--count 0", r#"cannot parse argument "0": not a number of messages from 1 up"#),
-        ("--count -1", r#"cannot parse argument "-1": not a number of messages from 1 up"#),
-        ("--count many", r#"cannot parse argument "many": not a number of messages from 1 up"#),
-        ("--ack none", r#"cannot parse argument "none": not auto, client or client-individual"#),
-        ("--versions 1.3", r#"cannot parse argument "1.3": not a list of 1.0, 1.1 and 1.2"#),
-        ("--versions 1.2,", r#"cannot parse argument "1.2,": not a list of 1.0, 1.1 and 1.2"#),
-        ("--heart-beat 5", r#"cannot parse argument "5": not OUT,IN in milliseconds"#),
+        ("h:1 send /q --header secret", "--header needs NAME:VALUE"),
+        ("h:1 send /q --header :x", "--header needs NAME:VALUE"),
+        ("--count 0", "not a number of messages from 1 up"),
+        ("--count -1", "not a number of messages from 1 up"),
+        ("--count many", "not a number of messages from 1 up"),
+        ("--ack none", "not auto, client or client-individual"),
+        ("--versions 1.3", "not a list of 1.0, 1.1 and 1.2"),
+        ("--versions 1.2,", "not a list of 1.0, 1.1 and 1.2"),
+        ("--heart-beat 5", "not OUT,IN in milliseconds"),
     ];
-    for (args, stderr) in cases {
-        assert_eq!(client(args), failed(2, stderr), "{args:?}");
+    for (args, cause) in cases {
+        let (status, stdout, stderr) = client(args);
+        assert!(status == 2 && stdout.is_empty() && stderr.contains(cause), "{args:?}: {stderr}");
+        assert!(!stderr.contains("secret"), "{stderr}");
     }
 }
 
@@ -505,7 +510,10 @@ fn password_that_is_not_utf_8_is_not_printed() {
 fn help_exits_with_success() {
     let (status, stdout, stderr) = client("h:1 --help");
     assert_eq!((status, &*stderr), (0, ""));
-    assert!(stdout.contains("Usage: client [OPTIONS] ADDR send DESTINATION [BODY]"), "{stdout}");
+    assert!(
+        stdout.contains("Usage: client [OPTIONS] <ADDR> <ACTION> <DESTINATION> [BODY]"),
+        "{stdout}"
+    );
 }
 
 /// Runs the example. Spaces separate the arguments, and `''` is an empty one.

@@ -2,12 +2,13 @@
 
 #[path = "../../examples/inspect/main.rs"]
 #[expect(dead_code, reason = "its `main` would need a process of its own")]
-pub(crate) mod inspect;
+mod inspect;
 
 use core::cell::Cell;
 use std::io::{self, ErrorKind, Write};
 #[cfg(target_os = "linux")]
 use std::process::{Command, Stdio};
+#[cfg(target_os = "linux")]
 use std::{env, fs};
 
 use inspect::Verdict::{self, Broken, Valid};
@@ -287,62 +288,30 @@ fn json_escapes_misleading_characters() {
 }
 
 #[test]
-fn files_of_another_kind_get_a_hint() {
-    let assert_hint = |start: &[u8], kind: &str, command: &str| {
-        let message = format!("standard input is {kind} {command} | inspect -");
-        assert_eq!(inspect(&["-"], start), Err(message));
-    };
-    let assert_packets = |start: &[u8], kind| {
-        let kind = format!("a {kind} file: packets, not a stream; take the stream out of it with");
-        assert_hint(start, &kind, "tshark -r FILE -q -z follow,tcp,raw,0");
-    };
-    for bytes in [u32::to_le_bytes, u32::to_be_bytes] {
-        for magic in [0xa1b2_c3d4, 0xa1b2_3c4d, 0xa1b2_cd34] {
-            assert_packets(&[magic, 2].map(bytes).concat(), "pcap");
-        }
-        assert_packets(&[0x0a0d_0d0a, 28, 0x1a2b_3c4d, 1].map(bytes).concat(), "pcapng");
+fn files_of_another_kind_are_not_decoded() {
+    for start in [
+        &b"\xd4\xc3\xb2\xa1\x02\0\x04\0"[..],
+        b"\n\r\r\n\x1c\0\0\0\x4d\x3c\x2b\x1a",
+        b"00000000: 5345 4e44 0a0a 00  SEND...\n",
+        b"53454e440a0a00\n",
+        // An editor that adds a byte order mark may also have changed the line endings in a body.
+        b"\xef\xbb\xbfSEND\n\n\0",
+        &utf_16("SEND\n\n\0", u16::to_le_bytes),
+    ] {
+        let (verdict, shown) = inspect(&["-"], start).unwrap();
+        let cause = "the input was read as raw STOMP, see --help for the other formats\n";
+        assert!(verdict == Broken && shown.ends_with(cause), "{shown}");
     }
-    assert_packets(b"snoop\0\0\0", "snoop");
-    assert_hint(b"\x1f\x8b\x08", "compressed by gzip:", "try gzip -dc FILE");
-    assert_hint(b"\x28\xb5\x2f\xfd", "compressed by zstd:", "try zstd -dc FILE");
-    assert_hint(b"\xfd7zXZ\0", "compressed by xz:", "try xz -dc FILE");
-    assert_hint(b"BZh9", "compressed by bzip2:", "try bzip2 -dc FILE");
-    assert_hint(b"PK\x03\x04", "a zip file:", "try unzip -p FILE");
-    let kind = "text in UTF-16, and STOMP is UTF-8:";
-    assert_hint(b"\xff\xfeS\0", kind, "try iconv -f UTF-16 -t UTF-8 FILE");
-    let kind = "text with a byte order mark, which STOMP has none of:";
-    assert_hint(b"\xef\xbb\xbfSEND\n", kind, "try tail -c +4 FILE");
-    // A pcapng file starts with line endings too, but these are STOMP.
-    assert_eq!(inspect(&["-"], "\n\r\nSEND\n\n\0"), printed(Valid, "→ 2 EOLs\n→ SEND\n"));
 }
 
 #[test]
-fn a_line_of_any_length_is_one_read() {
-    let connected =
-        r#"{"from":"server","command":"CONNECTED","headers":[],"body":"","body_len":0,"at_ms":1}"#;
-    // Escapes and the line ending straddle the chunks in which the line is read.
-    for shift in 0..5 {
-        let start = "x".repeat(16_384 - 40 + shift);
-        let body = format!("{start}{}", r"\xe9\n\\".repeat(8_000));
-        for end in ["\n", "\r\n", ""] {
-            let file = format!(
-                "# STOMP transcript\nconnection 1 tcp\n1 s2c CONNECTED\\n\\n\\x00\n\
-                 5 s2c ERROR\\n\\n{body}\\x00{end}"
-            );
-            let line = format!(
-                r#"{{"from":"server","command":"ERROR","headers":[],"body":"{}","body_len":{},"at_ms":5}}"#,
-                body.replace('\\', r"\\"),
-                start.len() + 3 * 8_000,
-            );
-            assert_json(&["-"], file, Valid, &[r#"{"connection":"1"}"#, connected, &line]);
-        }
-    }
-    let comment = "x".repeat(100_000);
-    let file = format!("# STOMP transcript {comment}\nconnection 1 tcp\n# {comment}\n");
-    assert_json(&["-"], file, Valid, &[r#"{"connection":"1"}"#]);
-    let file = format!("# STOMP transcript\nconnection {comment} tcp\n");
-    let message = format!("line 2 of the transcript is malformed: {NO_TITLE}");
-    assert_eq!(inspect(&["-"], file), Err(message));
+fn long_lines_are_read_and_an_endless_one_is_refused() {
+    let body = r"\xe9\n\\".repeat(30_000);
+    let (verdict, shown) =
+        inspect(&["-"], format!("connection 1 tcp\n5 s2c ERROR\\n\\n{body}\\x00")).unwrap();
+    assert!(verdict == Valid && shown.contains("[90000 bytes]"), "{shown}");
+    let failure = inspect::run(["-"], &mut io::repeat(b'#'), &mut io::sink()).unwrap_err();
+    assert_eq!(failure.to_string(), "standard input: line 1: the line is 256 MiB long, or longer");
 }
 
 #[test]
@@ -364,7 +333,7 @@ fn entries_before_a_malformed_line_are_printed() {
     let file = "# STOMP transcript\nconnection 1 tcp\n1 c2s SEND\\n\\n\\x00\\n\nnonsense\n";
     let mut out = Vec::new();
     let failure = inspect::run(["-"], &mut file.as_bytes(), &mut out).unwrap_err();
-    assert_eq!(failure.to_string(), format!("line 4 of the transcript is malformed: {NO_READ}"));
+    assert_eq!(failure.to_string(), format!("standard input: line 4: {NO_READ}"));
     let shown = "connection 1 (tcp)\n     1 ms → SEND\n     1 ms → 1 EOL\n";
     assert_eq!(String::from_utf8(out).unwrap(), shown);
 }
@@ -421,7 +390,7 @@ fn memory_does_not_grow_with_the_input() {
         ("--json /dev/stdin", "CONNECT\n\n\0", &frame),
         ("/dev/stdin", connected, &format!("1 c2s {escaped}\n2 s2c \\n\n")),
         ("-", "# STOMP transcript\nconnection 1 tcp\n", &format!("1 c2s {escaped}\n")),
-        ("-", "# STOMP transcript\nconnection 1 tcp\n1 c2s \\n", &escaped),
+        ("-", "========\n", &(hex::encode(&frame) + "\n")),
     ];
     let check = |args: &str, start: &str, more: &str| {
         let mut child = Command::new(env::current_exe().unwrap())
@@ -465,25 +434,24 @@ fn help_is_printed_at_once() {
     for args in [&["--help"][..], &["-h"], &["--json", "--help", "file"]] {
         let (verdict, shown) = inspect(args, "").unwrap();
         assert_eq!(verdict, Valid);
-        assert!(shown.contains("Usage: inspect [--json]"), "{shown}");
+        assert!(shown.contains("Usage: inspect [OPTIONS] <FILE>"), "{shown}");
     }
 }
 
 #[test]
-fn wrong_usage_is_reported_in_one_line() {
+fn wrong_usage_is_reported_with_its_cause() {
     let both = "--from and --version are not for transcripts, which tell both";
     for (args, message) in [
-        (&[][..], "no FILE given, see --help"),
-        (&["a", "b"], "unexpected argument \"b\""),
-        (&["--yaml", "a"], "invalid option '--yaml'"),
-        (&["--json=yes", "a"], "unexpected argument for option '--json': \"yes\""),
-        (&["a", "--version"], "missing argument for option '--version'"),
-        (&["--version", "1.3", "a"], "cannot parse argument \"1.3\": not 1.0, 1.1, 1.2 or pre"),
-        (&["--from", "broker", "a"], "cannot parse argument \"broker\": not client or server"),
+        (&[][..], "not provided:\n  <FILE>"),
+        (&["a", "b"], "unexpected argument 'b'"),
+        (&["--yaml", "a"], "unexpected argument '--yaml'"),
+        (&["--version", "1.3", "a"], "not 1.0, 1.1, 1.2 or pre"),
+        (&["--from", "broker", "a"], "not client or server"),
         (&["--from", "client", "-"], both),
         (&["--version", "1.2", "-"], both),
     ] {
-        assert_eq!(inspect(args, SESSION), Err(message.to_owned()));
+        let failure = inspect(args, SESSION).unwrap_err();
+        assert!(failure.contains(message), "{failure}");
     }
     let message = inspect(&["no such file"], "").unwrap_err();
     assert!(message.starts_with("no such file: ") && message.lines().count() == 1, "{message}");
@@ -502,8 +470,7 @@ fn malformed_transcripts_are_refused_with_the_line() {
         ("connection 1 tcp\n1 c2s \\x0", NO_ESCAPE),
         ("connection 1 tcp\n1 c2s \\x0g", NO_ESCAPE),
     ] {
-        let message =
-            format!("line {} of the transcript is malformed: {why}", 1 + line.lines().count());
+        let message = format!("standard input: line {}: {why}", 1 + line.lines().count());
         assert_eq!(inspect(&["-"], format!("# STOMP transcript\n{line}")), Err(message));
     }
 }
@@ -532,87 +499,69 @@ fn broken_pipe_is_not_an_error() {
     }
 }
 
-/// Returns `text` with the line endings, padding and byte order mark that editors may add.
-fn as_saved(text: &str) -> [String; 9] {
-    let (marked, padded) = (format!("\u{feff}{text}"), format!("\n \n{text}  \n\n"));
-    let [crlf, cr, space, spaces, tab] =
-        ["\r\n", "\r", " \n", "   \r", "\t\r\n"].map(|end| text.replace('\n', end));
-    [text.into(), text.trim_end().into(), marked, padded, crlf, cr, space, spaces, tab]
+/// Returns `text` as editors and shells save it.
+fn as_saved(text: &str) -> [Vec<u8>; 10] {
+    let windows = text.replace('\n', "\r\n");
+    [
+        text.into(),
+        text.trim_end().into(),
+        format!("\n \n{text}\n  \n\n").into(),
+        text.replace('\n', " \n").into(),
+        text.replace('\n', "\t\r\n").into(),
+        format!("\u{feff}{windows}").into(),
+        // This is what `>` writes in Windows PowerShell.
+        utf_16(&windows, u16::to_le_bytes),
+        utf_16(&("\r\n".repeat(20) + &windows), u16::to_le_bytes),
+        utf_16(text, u16::to_be_bytes),
+        windows.into(),
+    ]
 }
 
-#[test]
-fn a_transcript_is_read_however_it_was_saved() {
-    let expected = inspect(&["--json", "-"], SESSION).unwrap();
-    let without_comments = SESSION.splitn(3, '\n').last().unwrap().to_owned();
-    for text in
-        as_saved(SESSION).into_iter().chain([without_comments, SESSION.replace('\n', "\n    ")])
-    {
-        assert_eq!(inspect(&["--json", "-"], &text).unwrap(), expected, "{text}");
-    }
-    let message = format!("line 1 of the transcript is malformed: {NO_TITLE}");
-    assert_eq!(inspect(&["-"], r"0 c2s CONNECT\n\n\x00"), Err(message));
+fn utf_16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    format!("\u{feff}{text}").encode_utf16().flat_map(to_bytes).collect()
 }
 
+/// The body is split between two lines, so a line ending or padding that is taken for data changes it.
 #[test]
-fn padding_is_removed_from_a_line_of_any_length_but_data_is_not() {
-    // The line's own spaces, its padding and its line ending span two pieces of the line.
-    for len in [0].into_iter().chain(16_360..16_372) {
-        let body = "x".repeat(len) + "  ";
-        let text = format!("connection 1 tcp\n1 c2s SEND\\n\\n{body}\n2 c2s \\x00\n");
-        let expected = inspect(&["--json", "-"], &text).unwrap();
-        assert!(expected.1.contains(&format!(r#""body":"{body}""#)));
-        for saved in as_saved(&text) {
-            assert_eq!(inspect(&["--json", "-"], &saved).unwrap(), expected, "{len}");
-        }
-    }
-}
-
-#[test]
-fn error_for_stray_whitespace_names_the_cause() {
-    for (rest, is_named) in [(" ", true), (r"\n  ", true), ("\t", true), (" SEND", false)] {
-        let text = format!("connection 1 tcp\n1 c2s SEND\\n\\n\\x00{rest}\n");
-        let (verdict, shown) = inspect(&["-"], text).unwrap();
-        let cause = "in line 2 of the input; that line ends with whitespace, which is read as data";
-        assert_eq!((verdict, shown.contains(cause)), (Broken, is_named), "{shown}");
-    }
-}
-
-#[test]
-fn line_endings_are_recognised_in_reads_of_one_byte() {
+fn text_is_read_however_it_was_saved_and_in_reads_of_any_size() {
     struct Drip<'a>(&'a [u8]);
     impl io::Read for Drip<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             io::Read::take(&mut self.0, 1).read(buffer)
         }
     }
-    let (_, expected) = inspect(&["-"], SESSION).unwrap();
-    for text in ["\r", "\r\n"].map(|end| SESSION.replace('\n', end)) {
-        let mut out = Vec::new();
-        inspect::run(["-"], &mut Drip(text.as_bytes()), &mut out).unwrap();
-        assert_eq!(String::from_utf8(out).unwrap(), expected);
+    let transcript =
+        "connection 1 tcp\n1 s2c CONNECTED\\n\\n\\x00\n2 c2s SEND\\n\\nhé  \n3 c2s lo\\x00\n";
+    let with_times = "connection 1 (tcp)
+     1 ms ← CONNECTED
+     3 ms → SEND
+              [7 bytes] hé  lo
+";
+    let [connected, first, second] = ["CONNECTED\n\n\0", "SEND\n\nhé  ", "lo\0"].map(hex::encode);
+    let tshark =
+        format!("\n========\nFollow: tcp,raw\n\t{connected}\n{first}\n{second}\n========\n");
+    for (text, shown) in [
+        (transcript, with_times),
+        (&format!("# STOMP transcript\n{transcript}"), with_times),
+        (&transcript.replace('\n', "\n    "), with_times),
+        (&tshark, "← CONNECTED\n→ SEND\n    [7 bytes] hé  lo\n"),
+    ] {
+        for saved in as_saved(text) {
+            assert_eq!(inspect(&["-"], &saved), printed(Valid, shown), "{}", saved.escape_ascii());
+            let mut out = Vec::new();
+            inspect::run(["-"], &mut Drip(&saved), &mut out).unwrap();
+            assert_eq!(String::from_utf8(out).unwrap(), shown, "{}", saved.escape_ascii());
+        }
     }
 }
 
 #[test]
-fn hexadecimal_text_is_read_as_the_bytes_that_it_shows() {
+fn output_of_tshark_has_both_directions() {
     let connect = "→ CONNECT\n    accept-version: 1.2\n    host: h\n";
     let connected = "← CONNECTED\n    version: 1.2\n";
     let send = format!("→ SEND\n    destination: /q\n    [70 bytes] {}…\n", "a".repeat(64));
-    for (dump, answer) in [
-        (include_str!("../data/dumps/xxd.txt"), ""),
-        (include_str!("../data/dumps/xxd-p.txt"), ""),
-        (include_str!("../data/dumps/hexdump-C.txt"), ""),
-        (include_str!("../data/dumps/tshark-raw.txt"), connected),
-        (include_str!("../data/dumps/tshark-hex.txt"), connected),
-    ] {
-        for text in as_saved(dump) {
-            let shown = format!("{connect}{answer}{send}");
-            assert_eq!(inspect(&["-"], &text), printed(Valid, &shown), "{text}");
-        }
-    }
-    // The tab puts the two digits of one byte into two pieces of the line.
-    let long = inspect(&["--json", "-"], format!("\t53454E440A0A{}00", "61".repeat(20_000)));
-    assert_eq!(long, inspect(&["--json", "-"], format!("SEND\n\n{}\0", "a".repeat(20_000))));
+    let shown = inspect(&["-"], include_str!("../data/dumps/tshark-raw.txt"));
+    assert_eq!(shown, printed(Valid, &format!("{connect}{connected}{send}")));
 }
 
 #[test]
@@ -648,28 +597,24 @@ fn error_for_leading_heart_beats_names_the_version_option() {
 }
 
 #[test]
-fn input_with_a_nul_is_raw_even_if_it_starts_like_a_hex_dump() {
-    let error = r#"{"from":"client","error":"UnknownCommand","offset":0}"#;
-    let path = env::temp_dir().join(format!("inspect-raw-{}", std::process::id()));
-    for start in ["53454e44", "========"] {
-        assert_json(&["-"], start.repeat(500) + "\0SEND\n\n\0", Broken, &[error]);
-        fs::write(&path, start.repeat(5000) + "\0SEND\n\n\0").unwrap();
-        assert_json(&[path.to_str().unwrap()], "", Broken, &[error]);
-    }
-    fs::remove_file(path).unwrap();
-}
-
-#[test]
-fn damaged_hexadecimal_text_is_refused_with_the_line() {
+fn text_that_could_be_misread_is_refused_with_the_line() {
+    let cr = "1: a CR is inside the line; end lines with LF or CRLF";
+    let invalid = "2: the line has a NUL, or is not valid UTF-8 or UTF-16";
+    let indented = "2: the line must start with one tab or no whitespace";
+    let cut_utf_16 = [utf_16("connection 1 tcp\n1 c2s ", u16::to_le_bytes), vec![b'S']].concat();
     for (text, message) in [
-        ("53454e44\n0a0\n", "2: the number of digits is odd"),
-        ("53454e44\n0g\n", "2: `g` is not a hexadecimal digit"),
-        ("53454e44\n\t0a\n", "2: a second direction needs the heading of tshark"),
-        ("00000000: 53  S\n00000002: 4e  N\n", "2: offset 00000002 stands where 00000001 is next"),
-        ("00000000  53\n*\n", "2: no offset follows the line `*`"),
-        ("0000000 4553 444e\n", "1: this line is not from xxd or hexdump -C"),
-        ("========\nFollow: tcp,ascii\n", "2: bytes are lost in this form; use follow,tcp,raw"),
-        ("========\n0a\nFollow: tcp,raw\n", "3: a second connection starts; follow one at a time"),
+        (SESSION.replace('\n', "\r").as_bytes(), cr),
+        (b"========\r0a\r", cr),
+        (b"connection 1 tcp\n1 c2s SEND\\n\\n\xe9\\x00\n", invalid),
+        (&cut_utf_16, invalid),
+        (b"# raw bytes\n\0SEND\n\n\0", invalid),
+        (b"========\n0a0\n", "2: Odd number of digits"),
+        (b"========\n0g\n", "2: Invalid character 'g' at position 1"),
+        (b"========\n    0a\n", indented),
+        (b"========\n\t\t0a\n", indented),
+        (b"========\nFollow: tcp,ascii\n", "2: only tshark's follow,tcp,raw is supported"),
+        (b"========\nFollow: tcp,hex\n", "2: only tshark's follow,tcp,raw is supported"),
+        (b"========\n0a\nFollow: tcp,raw\n", "3: a second connection starts; follow only one"),
     ] {
         assert_eq!(inspect(&["-"], text), Err(format!("standard input: line {message}")));
     }
@@ -682,7 +627,6 @@ fn another_protocol_is_named_as_a_session_names_it() {
         (&b"GET /a/path/that/is/long HTTP/1.1\r\n\r\n"[..], "HTTP, not STOMP"),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", "HTTP, not STOMP"),
         (b"\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03", tls),
-        (b"1603010200010001fc0303\n", tls),
     ] {
         assert_eq!(
             inspect(&["-"], bytes),

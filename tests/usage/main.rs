@@ -8,4 +8,3 @@ extern crate alloc;
 mod api;
 mod guide;
 mod inspect_example;
-mod inspect_hints;
