@@ -1,47 +1,35 @@
 //! Generates names for queues, sessions and messages.
 
-use core::hash::BuildHasher;
-use std::hash::RandomState;
-
 use stomp_proto::destination::Unnamed;
 use uuid::Uuid;
 
 /// Returns a name for a queue that the client did not name.
 pub(crate) fn queue(unnamed: Unnamed<'_>) -> String {
     match unnamed {
-        Unnamed::Subscription => format!("stomp-subscription-{}", unguessable()),
+        Unnamed::Subscription => format!("stomp-subscription-{}", Uuid::new_v4().simple()),
         // Quoting keeps the name unambiguous when a part contains a dash. RabbitMQ stores the
         // backlog under this name, so the format and its escapes must never change.
         Unnamed::Durable { exchange, key, id } => {
             format!("stomp-durable-{exchange:?}-{key:?}-{id:?}")
         }
-        Unnamed::TempQueue(_) => format!("stomp.gen-{}", unguessable()),
+        Unnamed::TempQueue(_) => format!("stomp.gen-{}", Uuid::new_v4().simple()),
     }
 }
 
 /// Generates a session name.
 pub(crate) fn session() -> String {
-    format!("session-{}", unguessable())
+    format!("session-{}", Uuid::new_v4().simple())
 }
 
 /// Generates the start of a session's `message-id`s. It is random, so ids are also unique across
 /// restarts and across brokers that share a RabbitMQ server.
 pub(crate) fn message_id_prefix() -> String {
-    unguessable() + "-"
+    format!("{}-", Uuid::new_v4().simple())
 }
 
 /// Generates a random UUID for the `ack` header.
 pub(crate) fn ack_id() -> String {
     Uuid::new_v4().to_string()
-}
-
-/// Returns 128 unpredictable bits in hexadecimal.
-///
-/// They come from a keyed hash. `RandomState` seeds its keys from the operating system and changes
-/// them for each instance.
-fn unguessable() -> String {
-    let keys = RandomState::new();
-    format!("{:016x}{:016x}", keys.hash_one(0), keys.hash_one(1))
 }
 
 #[cfg(test)]

@@ -97,8 +97,8 @@ pub(crate) struct Options {
     ///
     /// The file is UTF-8, or UTF-16 with a byte order mark. Blank lines are skipped.
     ///
-    /// Names and passcodes are neither trimmed nor normalized. The log warns of surrounding
-    /// whitespace and combining accents, with the line number.
+    /// Whitespace around a name or passcode is ignored. Passcodes are plain text: a hash, as from
+    /// htpasswd, is refused.
     ///
     /// A wrong name and a wrong passcode get the same ERROR in the same time: Bad CONNECT, access
     /// refused.

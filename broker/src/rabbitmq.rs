@@ -105,22 +105,26 @@ impl RabbitMq {
 /// Creates the backend from a file with one URI, and possibly blank lines and `#` comments.
 fn from_file(path: &Path) -> Result<Amqp, String> {
     let text = files::read_text("--amqp-file", path)?;
-    let lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches('\u{feff}').trim());
-    let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let amqp = match (lines.next(), lines.next()) {
-        // A comment on the same line would become part of the virtual host.
-        (Some(line), None) if line.contains(" #") || line.contains("\t#") => {
-            Err("there is text after the URI; put a comment on its own line".into())
-        }
-        (Some(line), None) => Amqp::new(unquote(line)),
-        (Some(_), Some(_)) => Err("the file has several lines; expected one URI".into()),
-        (None, _) => Err("the file has no URI".into()),
-    };
+    let amqp = only_line(&text).and_then(Amqp::new);
     amqp.map_err(|error| format!("--amqp-file {}: {error}", path.display()))
 }
 
-/// Removes the quotes that `echo` on Windows writes to a file.
-fn unquote(line: &str) -> &str {
-    let inside = |quote| line.strip_prefix(quote)?.strip_suffix(quote);
-    inside('"').or_else(|| inside('\'')).unwrap_or(line)
+fn only_line(text: &str) -> Result<&str, String> {
+    let mut found = None;
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        // These come from another encoding, from joined files, or from CR as the line ending.
+        if line.contains(['\u{fffd}', '\0', '\u{feff}', '\r']) {
+            return Err(format!(
+                "line {number} is not plain text; save the file as UTF-8 with LF or CRLF"
+            ));
+        }
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        if found.is_some() {
+            return Err("the file has several lines; expected one URI".into());
+        }
+        found = Some(line);
+    }
+    found.ok_or_else(|| "the file has no URI".into())
 }

@@ -6,8 +6,10 @@ use core::fmt;
 
 use constant_time_eq::constant_time_eq_32;
 use sha2::{Digest, Sha256};
-use tracing::warn;
-use unicode_normalization::is_nfc;
+
+/// How the password hashes of `htpasswd`, `mkpasswd`, LDAP, Spring and Django begin.
+const HASH_PREFIXES: &str = "$1$ $2a$ $2b$ $2y$ $5$ $6$ $7$ $y$ $apr1$ $argon2 $pbkdf2 $scrypt$ \
+    {SHA {SSHA {MD5} {SMD5} {CRYPT} {bcrypt} pbkdf2_sha";
 
 /// The credentials that a client presents in CONNECT.
 #[derive(PartialEq, Eq)]
@@ -39,13 +41,16 @@ pub struct Users {
 impl Users {
     /// Adds a user given as `NAME:PASSCODE`. The name ends at the first colon.
     ///
-    /// The passcode is plain text. One that looks like a hash causes a warning in the log.
-    ///
     /// # Errors
     ///
-    /// Fails if the colon is missing, either part is empty, or the name was already added.
+    /// Fails if the colon is missing, either part is empty, the passcode begins like a password
+    /// hash, or the name was already added.
     pub fn add(&mut self, user: &str) -> Result<(), UserError> {
         let (name, passcode) = user.split_once(':').ok_or(UserError::MissingColon)?;
+        self.insert(name, passcode)
+    }
+
+    fn insert(&mut self, name: &str, passcode: &str) -> Result<(), UserError> {
         if name.is_empty() {
             return Err(UserError::EmptyName);
         }
@@ -53,53 +58,39 @@ impl Users {
         if passcode.is_empty() {
             return Err(UserError::EmptyPasscode);
         }
+        // The hash itself would become the passcode.
+        if HASH_PREFIXES.split(' ').any(|prefix| passcode.starts_with(prefix)) {
+            return Err(UserError::HashedPasscode);
+        }
         let is_new = self.names.insert(hash(name, ""));
         if !is_new {
             return Err(UserError::Duplicate);
         }
         self.hashes.push(hash(name, passcode));
-        if looks_like_hash(passcode) {
-            warn!(
-                "the passcode of user number {} looks like a hash; passcodes are plain text, \
-                so a client must send exactly this text",
-                self.hashes.len()
-            );
-        }
         Ok(())
     }
 
     /// Adds users from text with one `NAME:PASSCODE` per line.
     ///
-    /// Byte order marks, blank lines and comment lines (`#`, possibly indented) are skipped. Other
-    /// lines are used exactly as written; surrounding whitespace and combining accents cause a
-    /// warning in the log.
+    /// Skips a leading byte order mark, blank lines, comment lines (`#`), and the whitespace around a
+    /// name or passcode.
     ///
     /// # Errors
     ///
     /// Returns the number of the first invalid line, counted from 1, and the reason. Earlier lines
     /// remain added.
     pub fn add_lines(&mut self, text: &str) -> Result<(), (usize, UserError)> {
-        let line_ending = if text.contains('\n') { '\n' } else { '\r' };
-        for (number, line) in (1..).zip(text.split(line_ending)) {
-            // Concatenated files can each have a byte order mark.
-            let line = line.trim_start_matches('\u{feff}').trim_end_matches('\r');
-            if line.trim_start().is_empty() || line.trim_start().starts_with('#') {
+        // `fs::read_to_string` keeps the mark.
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+            if line.contains(['\u{fffd}', '\0', '\u{feff}', '\r']) {
+                return Err((number, UserError::NotPlainText));
+            }
+            if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            self.add(line).map_err(|error| (number, error))?;
-            for (part, text) in ["name", "passcode"].into_iter().zip(line.splitn(2, ':')) {
-                if text.trim() != text {
-                    warn!(
-                        "line {number} of the user file: the {part} begins or ends with whitespace, and a client must send it too"
-                    );
-                }
-                if !is_nfc(text) {
-                    warn!(
-                        "line {number} of the user file: the {part} has a combining accent (not NFC), \
-                        which differs from what most keyboards produce"
-                    );
-                }
-            }
+            let (name, passcode) = line.split_once(':').ok_or((number, UserError::MissingColon))?;
+            self.insert(name.trim(), passcode.trim()).map_err(|error| (number, error))?;
         }
         Ok(())
     }
@@ -144,16 +135,6 @@ impl fmt::Debug for Users {
     }
 }
 
-/// Recognises what `htpasswd`, `mkpasswd`, LDAP, Spring, Django and `sha256sum` write.
-fn looks_like_hash(passcode: &str) -> bool {
-    const PREFIXES: &str = "$1$ $2a$ $2b$ $2y$ $5$ $6$ $7$ $y$ $apr1$ $argon2 $pbkdf2 $scrypt \
-        {sha {ssha {md5} {smd5} {crypt} {bcrypt} pbkdf2_";
-    let passcode = passcode.trim().to_ascii_lowercase();
-    let is_hex = passcode.bytes().all(|byte| byte.is_ascii_hexdigit());
-    PREFIXES.split(' ').any(|prefix| passcode.starts_with(prefix))
-        || (is_hex && matches!(passcode.len(), 32 | 40 | 64 | 128))
-}
-
 /// Hashes a name and passcode. The length prefix makes the boundary between them unambiguous.
 fn hash(name: &str, passcode: &str) -> [u8; 32] {
     let hasher = Sha256::new().chain_update((name.len() as u64).to_be_bytes());
@@ -172,6 +153,11 @@ pub enum UserError {
     EmptyPasscode,
     /// A user with this name was already added.
     Duplicate,
+    /// The passcode is a password hash, as from `htpasswd`. Passcodes are plain text.
+    HashedPasscode,
+    /// A line contains U+FFFD, NUL, a byte order mark or CR. These come from another encoding, from
+    /// joined files, or from CR as the line ending.
+    NotPlainText,
 }
 
 impl fmt::Display for UserError {
@@ -181,6 +167,10 @@ impl fmt::Display for UserError {
             Self::EmptyName => "the user name is empty",
             Self::EmptyPasscode => "the passcode is empty",
             Self::Duplicate => "the user name is a duplicate",
+            Self::HashedPasscode => "the passcode is a password hash; write it as plain text",
+            Self::NotPlainText => {
+                "the line is not plain text; save the file as UTF-8 with LF or CRLF"
+            }
         })
     }
 }
@@ -252,6 +242,10 @@ mod tests {
             (":secret", UserError::EmptyName),
             ("alice:", UserError::EmptyPasscode),
             ("bob:other", UserError::Duplicate),
+            ("alice:$apr1$salt$hash", UserError::HashedPasscode),
+            ("alice:$2y$05$hash", UserError::HashedPasscode),
+            ("alice:$6$salt$hash", UserError::HashedPasscode),
+            ("alice:{SHA}hash=", UserError::HashedPasscode),
         ] {
             let mut all = users(&["bob:secret"]);
             assert_eq!(all.add(user), Err(error), "{user}");
@@ -260,59 +254,29 @@ mod tests {
     }
 
     #[test]
+    fn generated_passcode_is_not_taken_for_a_hash() {
+        for passcode in ["5e88".repeat(8), "5e88".repeat(16), "$5e88".into(), "{shark}".into()] {
+            assert!(admits(&users(&[&format!("alice:{passcode}")]), "alice", &passcode));
+        }
+    }
+
+    #[test]
     fn file_has_one_user_per_line_and_comments() {
         let mut users = Users::default();
-        users.add_lines("# ours\n\nalice:a#b\r\n#carol:x\nbob: c ").unwrap();
-        assert!(admits(&users, "alice", "a#b") && admits(&users, "bob", " c "));
+        users.add_lines("\u{feff}# ours\n\nalice:a#b\r\n #carol:x\n bob : c d ").unwrap();
+        assert!(admits(&users, "alice", "a#b") && admits(&users, "bob", "c d"));
         assert!(!admits(&users, "#carol", "x") && !admits(&users, "carol", "x"));
         let again = users.add_lines("# more\ndave:d\nalice:other\n");
         assert_eq!(again, Err((3, UserError::Duplicate)));
         assert_eq!(users.add_lines("secret"), Err((1, UserError::MissingColon)));
     }
 
-    fn random_text(rng: &mut fastrand::Rng, pieces: &[&str], len: usize) -> String {
-        (0..rng.usize(..=len)).map(|_| *rng.choice(pieces).unwrap()).collect()
-    }
-
-    #[test]
-    fn random_file_admits_exactly_its_users() {
-        const PIECES: &[&str] = &["a", "B", " ", "\t", "#", "\\", "\"", "$", "\u{e9}", "e\u{301}"];
-        for seed in 0..300 {
-            let mut rng = fastrand::Rng::with_seed(seed);
-            let ending = rng.choice(["\n", "\r\n", "\r"]).unwrap();
-            let mut lines = Vec::new();
-            let mut expected = Vec::new();
-            for number in 0..rng.usize(1..5) {
-                let name = format!("{number}{}", random_text(&mut rng, PIECES, 3));
-                let passcode = [(); 2].map(|()| random_text(&mut rng, PIECES, 3)).join(":");
-                let (prefix, is_user) = rng
-                    .choice([("", true), ("\u{feff}", true), ("#", false), (" #", false)])
-                    .unwrap();
-                lines.push(format!("{prefix}{name}:{passcode}"));
-                lines.extend(rng.bool().then(|| random_text(&mut rng, &[" ", "\t"], 2)));
-                expected.push((name, passcode, is_user));
-            }
-            let mut users = Users::default();
-            users.add_lines(&lines.join(ending)).unwrap();
-            for (name, passcode, is_user) in &expected {
-                assert_eq!(admits(&users, name, passcode), *is_user, "seed {seed}");
-                assert!(!admits(&users, name, &format!("{passcode} ")), "seed {seed}");
-                assert!(!admits(&users, &format!("#{name}"), passcode), "seed {seed}");
-            }
-            assert_eq!(users.hashes.len(), expected.iter().filter(|user| user.2).count());
-
-            let index = rng.usize(..=lines.len());
-            lines.insert(index, "no colon".into());
-            let error = Users::default().add_lines(&lines.join(ending));
-            assert_eq!(error, Err((index + 1, UserError::MissingColon)), "seed {seed}");
-        }
-    }
-
     #[test]
     fn random_text_never_admits_an_empty_name_or_passcode() {
         const PIECES: &[&str] = &["a", ":", ":", "#", " ", "\n", "\r", "\u{feff}", "\0"];
         for seed in 0..2000 {
-            let text = random_text(&mut fastrand::Rng::with_seed(seed), PIECES, 8);
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let text: String = (0..rng.usize(..=8)).map(|_| *rng.choice(PIECES).unwrap()).collect();
             let mut users = Users::default();
             // The users before an invalid line remain added.
             let _ = users.add_lines(&text);

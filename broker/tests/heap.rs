@@ -5,6 +5,9 @@
 
 #![cfg(test)]
 
+#[path = "stories/markdown.rs"]
+mod markdown;
+
 use core::alloc::{GlobalAlloc, Layout};
 use core::sync::atomic::AtomicUsize;
 use core::sync::atomic::Ordering::Relaxed;
@@ -20,7 +23,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
-const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/broker.md");
+const MANUAL: &str = include_str!("../../docs/broker.md");
 const LIMITS: Limits = Limits::SERVER;
 /// The values of `--max-transaction-frames` in the manual's table.
 const COLUMNS: [usize; 2] = [1024, 20_000];
@@ -156,10 +159,9 @@ fn check_row<B: Backend>(row: &str, backend: fn() -> B, frames: fn(usize) -> Str
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     let peaks = COLUMNS.map(|count| commit(backend(), count, &frames(count)).peak);
     println!("{row}: {:?} KiB", peaks.map(|peak| peak >> 10));
-    let manual = std::fs::read_to_string(MANUAL).unwrap();
-    let cells = manual.lines().find_map(|line| line.strip_prefix(&format!("| {row} |"))).unwrap();
-    let stated: Vec<usize> =
-        cells.split_terminator('|').map(|cell| cell.trim().parse().unwrap()).collect();
+    let table = markdown::table(MANUAL, "MiB, with `--max-transaction-frames`");
+    let cells = table.iter().find(|cells| cells[0] == row).unwrap();
+    let stated: Vec<usize> = cells[1..].iter().map(|cell| cell.parse().unwrap()).collect();
     assert_eq!(stated.len(), peaks.len());
     for (peak, stated) in peaks.into_iter().zip(stated) {
         // The lower end shows that the session was driven to the limit.

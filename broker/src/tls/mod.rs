@@ -28,6 +28,7 @@ impl Tls {
     /// The key is RSA (2048, 3072 or 4096 bits), ECDSA (P-256 or P-384) or Ed25519, in PKCS #8,
     /// PKCS #1 or SEC 1 form. Other sections and text are skipped, so one file can be passed as both
     /// arguments. The certificate that matches the key is sent first, wherever it is in the chain.
+    /// A file may begin with a byte order mark, which UTF-16 requires.
     ///
     /// # Errors
     ///
@@ -37,8 +38,7 @@ impl Tls {
         let mut chain = pem::certificates(certificates)?;
         let provider = provider();
         let key = pem::private_key(key)?;
-        let cause = pem::cause_of_refusal(&key);
-        let key = provider.key_provider.load_private_key(key).map_err(|_| cause)?;
+        let key = provider.key_provider.load_private_key(key).map_err(|_| Cause::UnsupportedKey)?;
 
         let mut cause = Cause::KeyMismatch;
         let own = chain.iter().position(|certificate| {

@@ -1,7 +1,6 @@
 //! Starts the broker process of one case, and reads its memory use and its log.
 
 use std::fs;
-use std::path::PathBuf;
 use std::process::Command;
 
 use stomp_test::process::Program;
@@ -20,11 +19,12 @@ pub(crate) struct Broker {
 impl Broker {
     /// Starts a broker with its most verbose log, and waits until it listens.
     pub(crate) fn start(queues: Queues) -> Self {
-        let pem = PemFile::new();
+        let pem = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+        fs::write(&pem, IDENTITY.cert.pem() + &IDENTITY.signing_key.serialize_pem()).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_stomp-broker"));
         command.args(["--tcp", "127.0.0.1:0", "--ws", "127.0.0.1:0", "--memory", "256"]);
         command.args(["--log", "trace"]).env_remove("STOMP_BROKER_AMQP_URI");
-        command.args(["--tls", "127.0.0.1:0", "--wss", "127.0.0.1:0", "--tls-cert"]).arg(&pem.0);
+        command.args(["--tls", "127.0.0.1:0", "--wss", "127.0.0.1:0", "--tls-cert"]).arg(&pem);
         // Each thread adds to the peak memory, and the ceilings are for two workers on any machine.
         command.env("TOKIO_WORKER_THREADS", "2");
         if queues == Queues::InRabbitMq {
@@ -51,23 +51,6 @@ impl Broker {
         self.program.kill();
         let end = self.program.end();
         end.stdout.join("\n") + "\n" + &end.stderr
-    }
-}
-
-/// A temporary file with the broker's certificate and key.
-struct PemFile(PathBuf);
-
-impl PemFile {
-    fn new() -> Self {
-        let path = std::env::temp_dir().join(format!("stomp-hostile-{}.pem", fastrand::u64(..)));
-        fs::write(&path, IDENTITY.cert.pem() + &IDENTITY.signing_key.serialize_pem()).unwrap();
-        Self(path)
-    }
-}
-
-impl Drop for PemFile {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
     }
 }
 

@@ -8,8 +8,7 @@ use stomp_proto::ClientConfig;
 
 use crate::admin::request;
 use crate::amqp::uri;
-use crate::logins::TempFile;
-use crate::support::{Peer, Wire, spawn_broker};
+use crate::support::{Folder, Peer, Wire, saved_forms, spawn_broker};
 
 const NO_USERS_WARNING: &str = "any login is accepted";
 
@@ -35,8 +34,9 @@ async fn non_loopback_admin_address_logs_a_warning() {
 
 #[tokio::test]
 async fn users_come_from_the_command_line_and_from_a_file() {
-    let file = TempFile::new("users", "# ours\n\nbob:in the file\n");
-    let users = ["--user", "alice:on the line", "--user", "carol:c:c", "--users", file.path()];
+    let folder = Folder::new();
+    let file = folder.file("users", "# ours\n\nbob:in the file\n");
+    let users = ["--user", "alice:on the line", "--user", "carol:c:c", "--users", &file];
     let program = spawn_broker(&[&["--tcp", "127.0.0.1:0", "--log", "trace"], &users[..]].concat());
     let address = program.address("tcp");
     for (login, passcode, is_accepted) in [
@@ -68,34 +68,24 @@ async fn users_come_from_the_command_line_and_from_a_file() {
 }
 
 #[tokio::test]
-async fn user_file_accepts_editor_formats_and_warns_of_suspicious_lines() {
-    let text = "\u{feff}alice:a\n \t\n  # ours\nbob:b \nzoe\u{308}:c\nren\u{e9}:d";
-    for bytes in [
-        text.as_bytes().to_vec(),
-        text.replace('\n', "\r\n").into_bytes(),
-        text.replace('\n', "\r").into_bytes(),
-        text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-    ] {
-        let file = TempFile::new("saved-users", bytes);
-        let program = spawn_broker(&["--tcp", "127.0.0.1:0", "--users", file.path()]);
+async fn user_file_admits_exactly_its_users_in_every_ordinary_form() {
+    let folder = Folder::new();
+    let text = "# old:retired\nalice:two words\n  # former:withdrawn\n  bob: gr\u{fc}n-42\n";
+    for bytes in saved_forms(text) {
+        let program = spawn_broker(&["--tcp", "0", "--users", &folder.file("users", &bytes)]);
         let address = program.address("tcp");
         for (login, passcode, is_accepted) in [
-            ("alice", "a", true),
-            ("bob", "b ", true),
-            ("bob", "b", false),
-            ("ren\u{e9}", "d", true),
+            ("alice", "two words", true),
+            ("bob", "gr\u{fc}n-42", true),
+            ("alice", "two words ", false),
+            ("# old", "retired", false),
+            ("\u{feff}# old", "retired", false),
+            ("# former", "withdrawn", false),
         ] {
             let config = ClientConfig::new("h").login(login).passcode(passcode);
-            assert_eq!(Peer::try_connect(address, config).await.is_some(), is_accepted, "{login}");
+            let peer = Peer::try_connect(address, config).await;
+            assert_eq!(peer.is_some(), is_accepted, "{login}: {}", bytes.escape_ascii());
         }
-        let log = program.terminate();
-        assert!(
-            log.contains("line 4 of the user file: the passcode begins or ends with whitespace"),
-            "{log}"
-        );
-        assert!(log.contains("line 5 of the user file: the name has a combining accent"), "{log}");
-        assert_eq!(log.matches(" of the user file: ").count(), 2, "{log}");
     }
 }
 

@@ -5,6 +5,7 @@ use lapin::types::AMQPValue;
 use crate::amqp::{rabbitmqctl, start};
 use crate::amqp_promises::{connected, declare, send_jobs, subscribe_frame, text};
 use crate::amqp_stalls::{disconnect_during_stall, next_jobs, quorum_worker};
+use crate::markdown;
 use crate::support::{TestBroker, Wire, header};
 
 const MANUAL: &str = include_str!("../../../docs/broker-amqp.md");
@@ -22,12 +23,10 @@ struct Row {
 impl Row {
     /// Returns the rows whose goal contains `goal`.
     fn all(goal: &str) -> Vec<Self> {
-        let table = MANUAL.lines().skip_while(|line| !line.starts_with("| goal |"));
         let mut rows = Vec::new();
-        for line in table.skip(2).take_while(|line| line.starts_with('|')) {
-            let cells: Vec<_> = line.split('|').map(str::trim).collect();
-            if cells[1].contains(goal) {
-                rows.push(Self { prefetch: cells[2], commands: cells[3].split(", ").collect() });
+        for cells in &markdown::table(MANUAL, "goal")[1..] {
+            if cells[0].contains(goal) {
+                rows.push(Self { prefetch: cells[1], commands: cells[2].split(", ").collect() });
             }
         }
         assert!(!rows.is_empty(), "the manual has no row for {goal:?}");

@@ -8,8 +8,8 @@ use std::fs;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{BROKER_TURN, QUIET, TIMEOUT, spawn_broker, within};
-use crate::tls::{Folder, Identity};
+use crate::support::{BROKER_TURN, Folder, QUIET, TIMEOUT, spawn_broker, within};
+use crate::tls::Identity;
 
 /// Returns the seconds until the next probe of a connection, or `None` if it has no keepalive timer.
 async fn next_probe(broker: SocketAddr, client: SocketAddr) -> Option<u64> {

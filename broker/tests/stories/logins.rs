@@ -1,12 +1,9 @@
 //! Logins to a broker with queues in memory.
 
-use std::fs;
-use std::path::PathBuf;
-
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Config, Users};
 
-use crate::support::{TestBroker, run_script, spawn_broker, start_with_backend};
+use crate::support::{Folder, TestBroker, run_script, spawn_broker, start_with_backend, utf16};
 
 async fn start() -> TestBroker {
     let mut users = Users::default();
@@ -100,61 +97,49 @@ async fn all_invalid_logins_get_the_same_error() {
     }
 }
 
-/// A temporary file that is removed on drop.
-pub(crate) struct TempFile(PathBuf);
-
-impl TempFile {
-    pub(crate) fn new(name: &str, text: impl AsRef<[u8]>) -> Self {
-        // Several runs of this suite can share the folder.
-        let name = format!("{name}-{}", fastrand::u64(..));
-        let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-        fs::write(&path, text).unwrap();
-        Self(path)
-    }
-
-    pub(crate) fn path(&self) -> &str {
-        self.0.to_str().unwrap()
-    }
+/// Returns the log of a broker that refuses to start with these arguments.
+fn refusal(arguments: &[&str]) -> String {
+    let ended = spawn_broker(&[&["--tcp", "127.0.0.1:0"], arguments].concat()).end();
+    assert!(!ended.is_success() && ended.stdout.is_empty(), "{arguments:?}");
+    assert!(!ended.stderr.contains("secret"), "{}", ended.stderr);
+    ended.stderr
 }
 
-impl Drop for TempFile {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
-}
-
-#[tokio::test]
-async fn invalid_users_are_reported_without_credentials() {
-    let bad = TempFile::new("bad-users", "alice:secret\nsecret\n");
-    let none = TempFile::new("no-users", "# alice:secret\n");
-    let latin = TempFile::new("latin-users", b"alice:secret\nren\xe9:secret\n");
+#[test]
+fn invalid_users_are_reported_without_credentials() {
+    const AMQP: &str = "amqp://guest:guest@127.0.0.1:1/%2f";
     for (arguments, expected) in [
-        (&["--user", "secret"][..], "--user: the user has no colon".to_owned()),
-        (&["--user", ":secret"], "--user: the user name is empty".to_owned()),
-        (&["--user", "secret:"], "--user: the passcode is empty".to_owned()),
-        (
-            &["--user", "a:secret", "--user", "a:secret2"],
-            "--user: the user name is a duplicate".into(),
-        ),
-        (
-            &["--users", bad.path()],
-            format!("--users: line 2 of {}: the user has no colon", bad.path()),
-        ),
-        (&["--users", latin.path()], "line 2 is not UTF-8 text".to_owned()),
-        (&["--users", none.path()], format!("--users: there is no user in {}", none.path())),
-        (&["--users", "/nowhere/at/all"], "--users: cannot read /nowhere/at/all: ".to_owned()),
-        (
-            &["--user", "a:secret", "--amqp", "amqp://guest:guest@127.0.0.1:1/%2f"],
-            "--user and --users are for queues in memory".to_owned(),
-        ),
-        (
-            &["--users", bad.path(), "--amqp", "amqp://guest:guest@127.0.0.1:1/%2f"],
-            "with --amqp, RabbitMQ decides who may log in".to_owned(),
-        ),
+        (&["--user", "secret"][..], "--user: the user has no colon"),
+        (&["--user", ":secret"], "--user: the user name is empty"),
+        (&["--user", "secret:"], "--user: the passcode is empty"),
+        (&["--user", "a:$2y$05$secret"], "--user: the passcode is a password hash"),
+        (&["--user", "a:secret", "--user", "a:secret2"], "--user: the user name is a duplicate"),
+        (&["--users", "/nowhere/at/all"], "--users: cannot read /nowhere/at/all: "),
+        (&["--user", "a:secret", "--amqp", AMQP], "--user and --users are for queues in memory"),
+        (&["--users", "users", "--amqp", AMQP], "with --amqp, RabbitMQ decides who may log in"),
     ] {
-        let ended = spawn_broker(&[&["--tcp", "127.0.0.1:0"], arguments].concat()).end();
-        let log = &ended.stderr;
-        assert!(!ended.is_success() && ended.stdout.is_empty(), "{arguments:?}");
-        assert!(log.contains(&expected) && !log.contains("secret"), "{log}");
+        let log = refusal(arguments);
+        assert!(log.contains(expected), "{log}");
     }
+}
+
+#[test]
+fn user_file_that_could_be_misread_is_refused() {
+    const NOT_TEXT: &str = "the line is not plain text";
+    let folder = Folder::new();
+    for (second_line, expected) in [
+        (&b"secret\n"[..], "the user has no colon"),
+        (b"bob: $apr1$secret\n", "the passcode is a password hash"),
+        (b"ren\xe9:secret\n", NOT_TEXT),
+        (b"bob:secret\rcarol:secret\r", NOT_TEXT),
+        (b"# ours\rbob:secret\r", NOT_TEXT),
+        ("\u{feff}# former:secret\n".as_bytes(), NOT_TEXT),
+        (&utf16("bob:secret\r\n"), NOT_TEXT),
+    ] {
+        let path = folder.file("users", [b"alice:secret\n", second_line].concat());
+        let log = refusal(&["--users", &path]);
+        assert!(log.contains(&format!("--users: line 2 of {path}: {expected}")), "{log}");
+    }
+    let log = refusal(&["--users", &folder.file("users", "# alice:secret\n")]);
+    assert!(log.contains("--users: there is no user in "), "{log}");
 }

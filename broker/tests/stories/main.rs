@@ -47,6 +47,7 @@ mod large_transactions;
 mod limit_warnings;
 mod load;
 mod logins;
+mod markdown;
 mod messages;
 mod missing_ids;
 mod mixed_versions;

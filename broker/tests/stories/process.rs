@@ -8,7 +8,8 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 
-use stomp_broker::backend::Amqp;
+use stomp_broker::backend::{Amqp, Memory, MemoryLimits};
+use stomp_broker::{Address, Broker, Config, Protocol};
 use stomp_proto::ClientConfig;
 use stomp_proto::client::{SendRequest, SubscribeRequest};
 use tokio::sync::oneshot;
@@ -131,6 +132,15 @@ async fn exits_if_its_port_is_in_use() {
     let log = &ended.stderr;
     assert!(!ended.is_success());
     assert!(log.contains(&format!("cannot listen on {address}: the port is taken")), "{log}");
+}
+
+#[tokio::test]
+async fn bind_error_names_its_cause_once() {
+    let address = Address { protocol: Protocol::Tcp, address: "no port".into() };
+    let backend = Memory::new(MemoryLimits::default());
+    let error = Broker::bind(Config::default(), backend, &[address]).await.unwrap_err();
+    assert_eq!(error.to_string(), "cannot listen on no port: invalid socket address");
+    assert!(core::error::Error::source(&error).is_none());
 }
 
 #[tokio::test]
@@ -290,18 +300,7 @@ fn start_unresponsive_amqp_server(closing: oneshot::Sender<()>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-        // AMQP 0-9-1, 4.2.2: the protocol header.
-        stream.read_exact(&mut [0; 8]).unwrap();
-        // connection.start of 0-9 without properties, and start-ok.
-        write_method(&mut stream, b"\0\x0a\0\x0a\0\x09\0\0\0\0\0\0\0\x05PLAIN\0\0\0\x05en_US");
-        read_frame(&mut stream);
-        // connection.tune: any number of channels, frames of 128 KiB, no heart-beats.
-        write_method(&mut stream, b"\0\x0a\0\x1e\0\0\0\x02\0\0\0\0");
-        // tune-ok and open.
-        read_frame(&mut stream);
-        read_frame(&mut stream);
+        let (mut stream, _) = accept_amqp_login(&listener);
         // connection.open-ok.
         write_method(&mut stream, b"\0\x0a\0\x29\0");
         // connection.close.
@@ -313,6 +312,23 @@ fn start_unresponsive_amqp_server(closing: oneshot::Sender<()>) -> SocketAddr {
     address
 }
 
+/// Plays the start of an AMQP connection. Returns the client's `start-ok`, which has the user and
+/// password, followed by its `open`, which has the virtual host.
+pub(crate) fn accept_amqp_login(listener: &TcpListener) -> (TcpStream, Vec<u8>) {
+    let (mut stream, _) = listener.accept().unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    // AMQP 0-9-1, 4.2.2: the protocol header.
+    stream.read_exact(&mut [0; 8]).unwrap();
+    // connection.start of 0-9 without properties.
+    write_method(&mut stream, b"\0\x0a\0\x0a\0\x09\0\0\0\0\0\0\0\x05PLAIN\0\0\0\x05en_US");
+    let start_ok = read_frame(&mut stream);
+    // connection.tune: any number of channels, frames of 128 KiB, no heart-beats.
+    write_method(&mut stream, b"\0\x0a\0\x1e\0\0\0\x02\0\0\0\0");
+    let _tune_ok = read_frame(&mut stream);
+    let open = read_frame(&mut stream);
+    (stream, [start_ok, open].concat())
+}
+
 /// Writes a method frame on channel 0.
 fn write_method(stream: &mut TcpStream, method: &[u8]) {
     let mut frame = vec![1, 0, 0];
@@ -322,11 +338,13 @@ fn write_method(stream: &mut TcpStream, method: &[u8]) {
     stream.write_all(&frame).unwrap();
 }
 
-fn read_frame(stream: &mut TcpStream) {
+fn read_frame(stream: &mut TcpStream) -> Vec<u8> {
     let mut head = [0; 7];
     stream.read_exact(&mut head).unwrap();
     let len = u32::from_be_bytes(head[3..].try_into().unwrap());
-    stream.read_exact(&mut vec![0; len as usize + 1]).unwrap();
+    let mut payload = vec![0; len as usize + 1];
+    stream.read_exact(&mut payload).unwrap();
+    payload
 }
 
 #[test]

@@ -106,13 +106,9 @@ fn bare_port_is_on_loopback() {
 
 #[test]
 fn suspicious_options_cause_a_warning() {
-    let sha256 = format!("b:{}", "5e88".repeat(16));
     for (options, expected) in [
         (&["--allow-origin", "*"][..], Some("--allow-origin is ignored")),
         (&["--require-subprotocol"], Some("--require-subprotocol is ignored")),
-        (&["--user", "b:$2y$05$5e885e88"], Some("user number 2 looks like a hash")),
-        (&["--user", "b:{SHA}5e885e88="], Some("user number 2 looks like a hash")),
-        (&["--user", &sha256], Some("user number 2 looks like a hash")),
         (&["--user", "b:$5e88", "--memory", "1", "--ws", "0", "--require-subprotocol"], None),
     ] {
         let common = ["--tcp", "0", "--max-connections", "9", "--user", "a:b"];

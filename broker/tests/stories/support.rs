@@ -20,6 +20,7 @@ use stomp_proto::{Client, ClientConfig, CloseReason, Version};
 use stomp_test::process::Program;
 use stomp_tokio::Driver;
 use stomp_tokio::transport::ByteStream;
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -89,6 +90,44 @@ pub(crate) fn broker_command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_stomp-broker"));
     command.env_remove("NO_COLOR").env_remove("STOMP_BROKER_AMQP_URI");
     command
+}
+
+/// A temporary directory for the files that options name.
+pub(crate) struct Folder(TempDir);
+
+impl Folder {
+    pub(crate) fn new() -> Self {
+        Self(TempDir::new().unwrap())
+    }
+
+    /// Writes a file and returns its path.
+    pub(crate) fn file(&self, name: &str, contents: impl AsRef<[u8]>) -> String {
+        let path = self.0.path().join(name);
+        std::fs::write(&path, contents).unwrap();
+        path.to_str().unwrap().to_owned()
+    }
+}
+
+/// Returns the forms in which ordinary editors and shells save `text`.
+#[cfg(unix)]
+pub(crate) fn saved_forms(text: &str) -> Vec<Vec<u8>> {
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    vec![
+        text.into(),
+        text.trim_end().into(),
+        text.replace('\n', "\r\n").into(),
+        // cmd's `echo` adds a space.
+        text.replace('\n', " \r\n").into(),
+        text.replace('\n', "\n\n \t\n").into(),
+        utf16(&windows),
+        windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        windows.into(),
+    ]
+}
+
+/// Encodes text as PowerShell does, but adds no byte order mark.
+pub(crate) fn utf16(text: &str) -> Vec<u8> {
+    text.encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
 
 /// Deletes the queues that an earlier test may have left in RabbitMQ.

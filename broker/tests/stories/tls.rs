@@ -5,8 +5,6 @@
 use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::fs;
-use std::path::PathBuf;
 
 use futures_util::{SinkExt, StreamExt};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -26,33 +24,11 @@ use tokio_rustls::rustls::{
 use tokio_tungstenite::client_async;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
-use crate::support::{QUIET, Wire, advance_clock, header, spawn_broker, within};
+use crate::support::{
+    Folder, QUIET, Wire, advance_clock, header, saved_forms, spawn_broker, utf16, within,
+};
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\n\n\0";
-
-/// A temporary directory that is removed on drop.
-pub(crate) struct Folder(PathBuf);
-
-impl Folder {
-    pub(crate) fn new() -> Self {
-        let path = std::env::temp_dir().join(format!("stomp-broker-{}", fastrand::u64(..)));
-        fs::create_dir(&path).unwrap();
-        Self(path)
-    }
-
-    /// Writes a file and returns its path.
-    pub(crate) fn file(&self, name: &str, contents: impl AsRef<[u8]>) -> String {
-        let path = self.0.join(name);
-        fs::write(&path, contents).unwrap();
-        path.to_str().unwrap().to_owned()
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
 
 /// A certificate for `localhost`, issued by an intermediate CA.
 pub(crate) struct Identity {
@@ -291,30 +267,57 @@ async fn plain_text_on_a_tls_port_is_explained() {
     assert!(is_logged, "{log}");
 }
 
-/// Returns the forms in which editors, shells and configuration systems save PEM text.
-pub(crate) fn saved_forms(pem: &str) -> Vec<Vec<u8>> {
-    let utf16 = format!("\u{feff}{}", pem.replace('\n', "\r\n"));
-    let texts = [
-        pem.replace('\n', "\r\n"),
-        pem.replace('\n', "\r"),
-        pem.replace('\n', " "),
-        pem.replace('\n', "\\n"),
-        pem.replace('\n', " \n\n    "),
-        pem.replace("-----\n-----", "----------").trim_end().to_owned(),
-        pem.replace("-----BEGIN", "\u{feff}-----BEGIN"),
-        pem.replace("-----BEGIN", "Bag Attributes\n    friendlyName: a\n---\n-----BEGIN"),
-    ];
-    let mut forms = Vec::from(texts.map(String::into_bytes));
-    forms.push(utf16.encode_utf16().flat_map(u16::to_le_bytes).collect());
+/// Returns the ordinary forms of a PEM file, which may have text between its sections.
+pub(crate) fn pem_forms(pem: &str) -> Vec<Vec<u8>> {
+    let mut forms = saved_forms(pem);
+    forms.push(pem.replace("-----BEGIN", "Bag Attributes\n    friendlyName: a\n-----BEGIN").into());
     forms.push([b"subject=M\xfcller\n", pem.as_bytes()].concat());
     forms
+}
+
+/// Returns files with two sections, of which rustls cannot read the last.
+pub(crate) fn damaged_forms(first: &str, last: &str) -> Vec<Vec<u8>> {
+    let texts = [
+        format!("{first}\u{feff}{last}"),
+        format!("{}{last}", first.trim_end()),
+        format!("{first} {last}"),
+        format!("{first}{}", last.replacen('-', "", 1)),
+        format!("{first}{}", last.replace('\n', " ")),
+        format!("{first}{}", last.replace('\n', "\\n")),
+        format!("{first}{}", last.split_once('\n').unwrap().1),
+        format!("{first}{}", last.split_once("-----END").unwrap().0),
+    ];
+    let mut forms = Vec::from(texts.map(String::into_bytes));
+    // PowerShell's `>>` appends UTF-16.
+    forms.push([first.as_bytes(), &utf16(last)].concat());
+    forms
+}
+
+#[test]
+fn damaged_section_is_neither_skipped_nor_quoted() {
+    let identity = Identity::new();
+    let Identity { leaf, intermediate, key, .. } = &identity;
+    let refusal = |chain: &[u8], key: &[u8]| {
+        let error = Tls::from_pem(chain, key).unwrap_err();
+        // The error is short enough to show that it has no part of a section, even as numbers.
+        assert!(format!("{error:?}").len() < 40, "{error:?}");
+        error.to_string()
+    };
+    for chain in damaged_forms(leaf, intermediate) {
+        let error = refusal(&chain, key.as_bytes());
+        assert!(error.starts_with("the certificate file "), "{error}");
+    }
+    for file in damaged_forms(leaf, key) {
+        let error = refusal(identity.chain().as_bytes(), &file);
+        assert!(error.starts_with("the private key file "), "{error}");
+    }
 }
 
 #[tokio::test]
 async fn pem_files_are_accepted_in_common_editor_formats() {
     let identity = Identity::new();
     let Identity { leaf, intermediate, key, .. } = &identity;
-    for (certificates, key) in saved_forms(&identity.chain()).into_iter().zip(saved_forms(key)) {
+    for (certificates, key) in pem_forms(&identity.chain()).into_iter().zip(pem_forms(key)) {
         let (program, _folder) = start(&certificates, &key, &["--tls", "0"]);
         identity.open(program.address("tls")).await.log_in().await;
     }
@@ -325,30 +328,31 @@ async fn pem_files_are_accepted_in_common_editor_formats() {
     identity.open(program.address("tls")).await.log_in().await;
 }
 
+/// A P-256 key without its public key, from `keytool -genkeypair -keyalg EC` and `openssl pkcs12 -nodes`.
+const KEYTOOL_KEY: &str = "-----BEGIN PRIVATE KEY-----
+MEECAQAwEwYHKoZIzj0CAQYIKoZIzj0DAQcEJzAlAgEBBCDF47zulWAM2fPAZca5
+wYGIN4zUWO7sNXe3uno7ShDBIA==
+-----END PRIVATE KEY-----";
+
 #[test]
 fn unusable_files_name_their_cause() {
     let (identity, other) = (Identity::new(), Identity::new());
     let (chain, key) = (identity.chain(), identity.key.clone());
     let secret = key.lines().nth(2).unwrap();
-    let relabel = |label| key.replace("PRIVATE KEY", label);
     let legacy = key.replacen("-----\n", "-----\nProc-Type: 4,ENCRYPTED\n", 1);
-    let request = identity.leaf.replace("CERTIFICATE", "CERTIFICATE REQUEST");
     let invalid = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----".to_owned();
-    let cases: [(&[u8], String, &str); 14] = [
+    let cases: [(&[u8], String, &str); 11] = [
         (chain.as_bytes(), other.key.clone(), "key does not match the certificate"),
-        (key.as_bytes(), chain.clone(), "contains a private key, but no certificate"),
-        (chain.as_bytes(), chain.clone(), "contains a certificate, but no private key"),
-        (chain.as_bytes(), relabel("PUBLIC KEY"), "contains a public key"),
-        (chain.as_bytes(), relabel("ENCRYPTED PRIVATE KEY"), "key is encrypted"),
+        (key.as_bytes(), chain.clone(), "no certificate in PEM form"),
+        (chain.as_bytes(), chain.clone(), "no private key in PEM form"),
+        (chain.as_bytes(), key.replace("PRIVATE", "ENCRYPTED PRIVATE"), "key is encrypted"),
         (chain.as_bytes(), legacy, "key is encrypted"),
         (chain.as_bytes(), format!("{key}{}", other.key), "several keys"),
-        (chain.as_bytes(), key.replace(secret, "!"), "private key file is damaged"),
+        (chain.as_bytes(), key.replace(secret, "!"), "private key file has a damaged"),
         (chain.as_bytes(), key.replace(secret, ""), "unsupported type"),
-        (chain.as_bytes(), String::new(), "private key file is empty"),
-        (&chain.as_bytes()[..chain.len() - 40], key.clone(), "certificate file is damaged"),
-        (request.as_bytes(), key.clone(), "a certificate signing request"),
+        (chain.as_bytes(), KEYTOOL_KEY.into(), "add it with `openssl ec"),
         (invalid.as_bytes(), key.clone(), "a certificate is damaged"),
-        (&identity.root, key.clone(), "is binary, such as DER"),
+        (&identity.root, key.clone(), "certificate file is binary"),
     ];
     for (certificates, key, expected) in cases {
         let (program, _folder) = start(certificates, key.as_bytes(), &["--tls", "0"]);
@@ -369,54 +373,5 @@ fn unusable_files_name_their_cause() {
     ] {
         let ended = spawn_broker(options).end();
         assert!(!ended.is_success() && ended.stderr.contains(expected), "{}", ended.stderr);
-    }
-}
-
-/// The keys come from `keytool -genkeypair -keyalg EC` and `openssl pkcs12 -nodes`.
-#[test]
-fn ec_key_without_its_public_key_names_the_repair() {
-    let chain = Identity::new().chain();
-    for (label, base64, expected) in [
-        // P-256.
-        (
-            "PRIVATE KEY",
-            "MEECAQAwEwYHKoZIzj0CAQYIKoZIzj0DAQcEJzAlAgEBBCDF47zulWAM2fPAZca5\
-             wYGIN4zUWO7sNXe3uno7ShDBIA==",
-            "openssl ec",
-        ),
-        // P-384.
-        (
-            "PRIVATE KEY",
-            "ME4CAQAwEAYHKoZIzj0CAQYFK4EEACIENzA1AgEBBDBY5eb2zR8XQNDoviWo8IYI\
-             7VFH6OcphzH60OdGjwgK5Sih7sXyGd5912QTVz4+/dU=",
-            "openssl ec",
-        ),
-        // P-256 after `openssl pkey -traditional`.
-        (
-            "EC PRIVATE KEY",
-            "MDECAQEEIMXjvO6VYAzZ88BlxrnBgYg3jNRY7uw1d7e6ejtKEMEgoAoGCCqGSM49\
-             AwEH",
-            "openssl ec",
-        ),
-        // P-521, which adding the public key would not help.
-        (
-            "PRIVATE KEY",
-            "MGACAQAwEAYHKoZIzj0CAQYFK4EEACMESTBHAgEBBEIAaW48yWr1YjMgObe56Dcm\
-             rezirX8pxkO2TvVf8utlcQF8rx2SsBDbcXjOTZGw+s1/1xORc731fBe06eMw3EzJ\
-             SiM=",
-            "unsupported type",
-        ),
-        // P-256 after `openssl ec`. The key is usable, but belongs to another certificate.
-        (
-            "EC PRIVATE KEY",
-            "MHcCAQEEIMXjvO6VYAzZ88BlxrnBgYg3jNRY7uw1d7e6ejtKEMEgoAoGCCqGSM49\
-             AwEHoUQDQgAEHbZ7YZ/oSmUzf1SqH3zMQrDXEFaJEik6k5P8B46z6u1xxUR2kDY9\
-             omx5tro2HMWuM0cDA2KRwZ3Xnt32IV8ymA==",
-            "does not match",
-        ),
-    ] {
-        let key = format!("-----BEGIN {label}-----\n{base64}\n-----END {label}-----\n");
-        let error = Tls::from_pem(chain.as_bytes(), key.as_bytes()).unwrap_err().to_string();
-        assert!(error.contains(expected), "{base64}: {error}");
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::failure::{Denial, is_access_refused};
 use super::health::Monitor;
-use super::login::{AmqpConnection, Endpoint, HIDDEN};
+use super::login::{AmqpConnection, Endpoint};
 use super::quorum::QuorumQueues;
 use super::uri::MAX_VIRTUAL_HOST;
 use crate::tls::{TlsError, trust_pem};
@@ -34,12 +34,6 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 ///
 /// The `destination` of a SEND travels in the AMQP header `x-stomp-destination`. STOMP clients
 /// cannot set that header, and it is ignored unless it matches the route that the message took.
-///
-/// # URIs
-///
-/// A virtual host may contain `@`, as in `amqp://mq:5673/team@prod`. Because `5673/team` could be a
-/// password, errors then omit the host, port and virtual host. Write `team%40prod` to see them. The
-/// escape is required if what follows the `@` has a port or a `/`, or starts with `[`.
 ///
 /// # Requeueing
 ///
@@ -109,8 +103,9 @@ impl Amqp {
     ///
     /// # Errors
     ///
-    /// Fails if the URI is invalid, names a virtual host longer than 255 bytes, or evidently has an
-    /// unescaped `/`, `?` or `#` in its user or password. The error never quotes the URI.
+    /// Fails if the URI is invalid, names a virtual host longer than 255 bytes, or has a `#`, or an `@`
+    /// after its host. Percent-encode `/`, `?` and `#` in a user or password, and `@` in a virtual
+    /// host. The error never quotes the URI.
     pub fn new(uri: &str) -> Result<Self, String> {
         Ok(Self {
             endpoint: Endpoint::new(uri)?,
@@ -212,8 +207,8 @@ impl Amqp {
         let connected = connected.map_err(|error| {
             let is_amqp = matches!(error.kind(), ErrorKind::ProtocolError(_));
             let denial = self.endpoint.denial(&error, &self.endpoint.uri.vhost);
-            // RabbitMQ's own text quotes the virtual host, which may be secret or empty.
-            if (is_amqp && self.endpoint.is_ambiguous) || matches!(denial, Denial::EmptyHostInUri) {
+            // RabbitMQ's own text quotes the virtual host, which is empty.
+            if matches!(denial, Denial::EmptyHostInUri) {
                 return self.unavailable(denial);
             }
             // A TLS port accepts the TCP connection. The error's kind does not show that, because
@@ -225,7 +220,9 @@ impl Amqp {
         })?;
         let closed =
             timeout(CLOSE_TIMEOUT, connected.connection.close(200, "checked".into())).await;
-        closed.map_err(|_| self.unavailable("it does not answer"))?.map_err(io::Error::other)
+        closed
+            .map_err(|_| self.unavailable("it does not answer"))?
+            .map_err(|error| self.unavailable(error))
     }
 
     /// Opens the AMQP connection of a client.
@@ -271,12 +268,6 @@ impl Amqp {
     }
 
     fn unavailable(&self, why: impl fmt::Display) -> io::Error {
-        if self.endpoint.is_ambiguous {
-            return io::Error::other(format!(
-                "cannot use RabbitMQ: {why}; the address is not shown, because the URI is ambiguous: \
-                 write '/' in a user or password as %2F, and '@' in a virtual host as %40"
-            ));
-        }
         let host = &self.endpoint.uri.authority.host;
         let port = self.endpoint.uri.authority.port;
         let host = if host.contains(':') { &format!("[{host}]") } else { host };
@@ -287,9 +278,9 @@ impl Amqp {
 impl fmt::Debug for Amqp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // `Debug` omits the full URI, which would reveal the password.
-        let Endpoint { uri, is_ambiguous, .. } = &self.endpoint;
-        let host = if *is_ambiguous { HIDDEN } else { &uri.authority.host };
-        f.debug_struct("Amqp").field("host", &host).finish_non_exhaustive()
+        f.debug_struct("Amqp")
+            .field("host", &self.endpoint.uri.authority.host)
+            .finish_non_exhaustive()
     }
 }
 
@@ -385,10 +376,9 @@ mod tests {
     }
 
     #[test]
-    fn debug_omits_a_host_that_may_be_part_of_the_password() {
-        let debug = |uri| format!("{:?}", Amqp::new(uri).unwrap());
-        assert!(debug("amqp://u:p@mq/team%40prod").contains("mq"));
-        assert!(!debug("amqp://u:p@secret/w@mq").contains("secret"));
+    fn debug_shows_the_host_and_omits_the_password() {
+        let debug = format!("{:?}", Amqp::new("amqp://u:secret@rabbit/%2f").unwrap());
+        assert!(debug.contains("rabbit") && !debug.contains("secret"), "{debug}");
     }
 
     #[test]

@@ -25,9 +25,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum AMQP frame size in bytes, which is RabbitMQ's default.
 const FRAME_MAX: u32 = 131_072;
 
-/// Replaces a name from an ambiguous URI.
-pub(super) const HIDDEN: &str = "<hidden>";
-
 const SEE_CA: &str = "pass the certificate of RabbitMQ's CA with --amqp-ca";
 
 /// An AMQP connection. Its socket is shut down when this is dropped.
@@ -41,9 +38,6 @@ pub(super) struct AmqpConnection {
 #[derive(Clone)]
 pub(super) struct Endpoint {
     pub(super) uri: AMQPUri,
-    /// Whether the host, port and virtual host must not be printed, because they may be parts of a
-    /// password.
-    pub(super) is_ambiguous: bool,
     /// The trusted roots for `amqps`. The error matters only if no others are set before connecting.
     pub(super) tls: Option<Result<Arc<ClientConfig>, TlsError>>,
     pub(super) on_thread_start: fn(),
@@ -53,13 +47,12 @@ impl Endpoint {
     pub(super) fn new(text: &str) -> Result<Self, String> {
         let uri = uri::parse(text)?;
         let tls = (uri.scheme == AMQPScheme::AMQPS).then(trust_system);
-        Ok(Self { uri, is_ambiguous: uri::is_ambiguous(text), tls, on_thread_start: || () })
+        Ok(Self { uri, tls, on_thread_start: || () })
     }
 
     /// Explains why connecting to a virtual host has failed.
     pub(super) fn denial(&self, error: &Error, virtual_host: &str) -> Denial {
-        let is_hidden = self.is_ambiguous && virtual_host == self.uri.vhost;
-        match Denial::of(error, if is_hidden { HIDDEN } else { virtual_host }) {
+        match Denial::of(error, virtual_host) {
             Denial::MissingHost(host) if host.is_empty() && self.uri.vhost.is_empty() => {
                 Denial::EmptyHostInUri
             }

@@ -11,18 +11,22 @@ const TLS_PARAMETERS: [&str; 5] =
     ["cacertfile", "certfile", "keyfile", "server_name_indication", "verify"];
 
 const NOT_A_URI: &str = "not an AMQP URI; expected amqp[s]://user:password@host:port/vhost";
+const FRAGMENT: &str = "an AMQP URI cannot have a fragment or a comment; write '#' as %23";
+const AT_AFTER_HOST: &str = "the AMQP URI has an '@' after its host; write '/' and '?' in a user or \
+    password as %2F and %3F, and '@' in a virtual host as %40";
 
 pub(super) fn parse(text: &str) -> Result<AMQPUri, String> {
-    if let Some(delimiter) = unescaped_delimiter(text) {
-        return Err(format!(
-            "the host of the AMQP URI is ambiguous; write {delimiter:?} in a user or password as \
-             %{:02X}, and '@' in a virtual host as %40",
-            u32::from(delimiter)
-        ));
+    if text.contains('#') {
+        return Err(FRAGMENT.into());
+    }
+    let (_, location) = text.split_once("://").ok_or(NOT_A_URI)?;
+    // `u:p@ss/w@mq` could name the host `ss`, or the host `mq` with the password `p@ss/w`.
+    if location.split_once(['/', '?']).is_some_and(|(_, after_host)| after_host.contains('@')) {
+        return Err(AT_AFTER_HOST.into());
     }
     let url = Url::parse(text).map_err(|_| NOT_A_URI)?;
     // lapin's errors can quote the input.
-    let uri = for_lapin(text, &url).parse::<AMQPUri>().map_err(|error| {
+    let uri = text.parse::<AMQPUri>().map_err(|error| {
         if error.contains("255 bytes") {
             "the name of the virtual host exceeds 255 bytes, or contains NUL"
         } else {
@@ -40,55 +44,6 @@ pub(super) fn parse(text: &str) -> Result<AMQPUri, String> {
         }
     }
     Ok(uri)
-}
-
-/// Rewrites two forms that the broker accepts and lapin refuses: a fragment, and `amqp:/vhost`.
-fn for_lapin(text: &str, url: &Url) -> String {
-    let text = text.split_once('#').map_or(text, |(before, _)| before);
-    if url.has_authority() || url.cannot_be_a_base() {
-        text.to_owned()
-    } else {
-        text.replacen(':', "://", 1)
-    }
-}
-
-/// Returns whether the host, port and virtual host may really be parts of a user and password.
-///
-/// `amqp://mq:5673/team@prod` is also the user `mq` with the password `5673/team` on the host `prod`.
-pub(super) fn is_ambiguous(text: &str) -> bool {
-    split_ambiguous(text).is_some()
-}
-
-/// Splits `scheme://authority/path@tail` into `authority`, the delimiter after it, and `tail`.
-///
-/// The host is in `authority` if the virtual host contains `@`, and in `tail` if the password
-/// contains the delimiter. Returns `None` for other URIs, and if neither reading has a password.
-fn split_ambiguous(text: &str) -> Option<(&str, char, &str)> {
-    let (_, rest) = text.split_once("://")?;
-    let (before, tail) = rest.rsplit_once('@')?;
-    if !before.contains(':') {
-        return None;
-    }
-    let delimiter = before.chars().find(|character| "#/?".contains(*character))?;
-    let (authority, _) = before.split_once(delimiter)?;
-    Some((authority, delimiter, tail))
-}
-
-/// Returns the `/`, `?` or `#` that evidently belongs to the user or password.
-///
-/// The rule is that of stomp-tokio's `Address`, except that it accepts `host:port` without a user.
-fn unescaped_delimiter(text: &str) -> Option<char> {
-    let (authority, delimiter, tail) = split_ambiguous(text)?;
-    let tail_host = tail.split(['/', '?', '&']).next().unwrap_or_default().trim_end();
-    let tail_is_server = has_port(tail_host) || tail.starts_with('[') || tail.contains('/');
-    // In `user:pass/word@host`, what follows the colon cannot be a port.
-    let starts_password =
-        authority.contains(':') && !authority.contains(['@', '[']) && !has_port(authority);
-    (delimiter != '/' || tail_is_server || starts_password).then_some(delimiter)
-}
-
-fn has_port(server: &str) -> bool {
-    server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
 }
 
 #[cfg(test)]
@@ -141,8 +96,8 @@ mod tests {
             let user = text(&mut rng, PIECES);
             let password = text(&mut rng, PIECES);
             let host = rng.choice(HOSTS).unwrap();
-            // Without a port and a path, the rest of a password cannot be told from a virtual host.
-            let end = rng.choice([":5672", ":1/", "/%2f", ":5672/v?heartbeat=5", ":1\n"]).unwrap();
+            let end =
+                rng.choice(["", ":5672", ":1/", "/%2f", ":5672/v?heartbeat=5", ":1\n"]).unwrap();
             let text = format!("amqp://{user}:{password}@{host}{end}");
             match parse(&text) {
                 Ok(uri) => assert_eq!(uri.authority.host, host.trim_matches(['[', ']']), "{text}"),
@@ -156,61 +111,21 @@ mod tests {
     }
 
     #[test]
-    fn virtual_host_may_contain_an_at_sign() {
-        for server in ["u:p@mq", "u:p@mq:1", "mq", "mq:5673", "127.0.0.1:1", "[::1]", "[::1]:1"] {
-            for query in ["", "?heartbeat=5"] {
-                let uri = parse(&format!("amqp://{server}/team@prod{query}")).unwrap();
-                assert_eq!(uri.vhost, "team@prod", "{server}");
-            }
-        }
-        assert_eq!(parse("amqp://mq/team:a@prod").unwrap().vhost, "team:a@prod");
-    }
-
-    #[test]
-    fn virtual_host_may_end_like_a_port_if_no_password_can_be_misread() {
-        for (server, vhost) in [("mq", "team@prod:1"), ("mq", "a=b@c:1"), ("u:p@mq", "team@r&d:1")]
-        {
-            let uri = parse(&format!("amqp://{server}/{vhost}")).unwrap();
-            assert_eq!((&*uri.authority.host, &*uri.vhost), ("mq", vhost));
-        }
-    }
-
-    #[test]
-    fn password_that_cannot_be_a_port_is_refused() {
-        for start in ["", "zq", "12zq", "65536"] {
-            let error = parse(&format!("amqp://user:{start}/x@mq")).unwrap_err();
-            assert!(error.contains("%2F"), "{start}: {error}");
-        }
-    }
-
-    #[test]
-    fn misread_credentials_are_always_marked_as_ambiguous() {
-        let mut misread = 0;
-        for seed in 0..20_000 {
-            let mut rng = Rng::with_seed(seed);
-            let user = text(&mut rng, PIECES);
-            let password = text(&mut rng, PIECES);
-            let text = format!("amqp://{user}:{password}@rabbit");
-            if parse(&text).is_ok_and(|uri| uri.authority.host != "rabbit") {
-                assert!(is_ambiguous(&text), "{text}");
-                misread += 1;
-            }
-        }
-        assert!(misread > 100, "{misread}");
-        for text in ["amqp://mq:5673/team%40prod", "amqp://mq/team@prod", "amqp://u:p@s@mq/%2f"] {
-            assert!(!is_ambiguous(text), "{text}");
-        }
-    }
-
-    #[test]
-    fn fragment_and_missing_authority_are_accepted() {
-        for (text, plain) in [
-            ("amqp://u:p@mq/v#note", "amqp://u:p@mq/v"),
-            ("amqp://mq/v?heartbeat=5#note", "amqp://mq/v?heartbeat=5"),
-            ("amqp:/v", "amqp://localhost/v"),
+    fn ambiguous_or_incomplete_uri_is_refused_with_its_cause() {
+        for (text, expected) in [
+            ("amqp://u:p@ss/w@mq", AT_AFTER_HOST),
+            ("amqp://u:p@ss?w@mq", AT_AFTER_HOST),
+            ("amqp://u:pass/word@mq", AT_AFTER_HOST),
+            ("amqp://mq/team@prod", AT_AFTER_HOST),
+            ("amqp://u:p@ss#w@mq", FRAGMENT),
+            ("amqp://mq/v#note", FRAGMENT),
+            ("amqp:/v", NOT_A_URI),
         ] {
-            assert_eq!(parse(text).unwrap(), parse(plain).unwrap(), "{text}");
+            assert_eq!(parse(text).unwrap_err(), expected, "{text}");
         }
+        let uri = parse("amqp://u:p@ss%2Fw@mq/team%40prod").unwrap();
+        assert_eq!(uri.authority.userinfo.password, "p@ss/w");
+        assert_eq!((&*uri.authority.host, &*uri.vhost), ("mq", "team@prod"));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use stomp_proto::Version;
 use stomp_proto::destination::Scheme;
 use stomp_proto::server::Dialect;
 
+use crate::markdown;
 use crate::support::{TestBroker, Wire, header, start_with_config};
 use crate::websocket_client::Socket;
 
@@ -48,11 +49,9 @@ async fn manual_table_matches_each_dialect_and_scheme() {
 
 /// Returns the cells for `value` in the table whose first heading is `option`.
 fn column(option: &str, value: &str) -> Vec<&'static str> {
-    let table = MANUAL.lines().skip_while(|line| !line.starts_with(&format!("| `{option}` |")));
-    let mut rows =
-        table.take_while(|line| line.starts_with('|')).map(|line| line.split('|').map(str::trim));
-    let index = rows.next().unwrap().position(|cell| cell.trim_matches('`') == value).unwrap();
-    rows.skip(1).map(|mut row| row.nth(index).unwrap()).collect()
+    let table = markdown::table(MANUAL, &format!("`{option}`"));
+    let index = table[0].iter().position(|cell| cell.trim_matches('`') == value).unwrap();
+    table[1..].iter().map(|row| row[index]).collect()
 }
 
 async fn connected(broker: &TestBroker, version: Version) -> Wire {

@@ -71,12 +71,8 @@ fn memory_limit_is_never_exceeded() {
     let sender = store.open(Arc::new(Notify::new()));
     let topics = ["/topic/a", "/topic/a", "/topic/b"];
     let subscribers = topics.map(|topic| subscribe(&mut store, topic));
-    // Knuth's linear congruential generator, with a fixed seed.
-    let mut state: u64 = 1;
-    let mut random = |max: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        usize::try_from(state >> 40).unwrap() % max
-    };
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut random = |max: usize| rng.usize(..max);
     let mut done = 0;
     let mut waiting = 0;
     let mut peak = 0;
