@@ -2,7 +2,6 @@
 
 use alloc::sync::Arc;
 use core::net::SocketAddr;
-use core::num::NonZeroU64;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -21,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::backend::{Backend, QueueRecord, Queues, Totals};
+use crate::backend::{Backend, Totals};
 use crate::origins::is_local;
 use crate::records::Records;
 
@@ -118,20 +117,6 @@ enum Hosts {
 }
 
 #[derive(Serialize)]
-struct QueuePage {
-    total: usize,
-    queues: Vec<QueueEntry>,
-}
-
-#[derive(Serialize)]
-struct QueueEntry {
-    #[serde(flatten)]
-    record: QueueRecord,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    dropped: Option<NonZeroU64>,
-}
-
-#[derive(Serialize)]
 struct Health {
     status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -177,13 +162,7 @@ async fn answer<B: Backend, T>(request: Request<T>, sources: &Sources<B>) -> Res
         "/health" => health(sources).await,
         "/connections" => json(StatusCode::OK, &sources.records.connections(from, PAGE_LEN)),
         "/queues" => match sources.backend.queues(from, PAGE_LEN) {
-            Some(Queues { total, queues }) => {
-                let queues = queues.into_iter().map(|record| QueueEntry {
-                    dropped: NonZeroU64::new(sources.backend.dropped(&record.name)),
-                    record,
-                });
-                json(StatusCode::OK, &QueuePage { total, queues: queues.collect() })
-            }
+            Some(queues) => json(StatusCode::OK, &queues),
             None => refuse(StatusCode::NOT_FOUND, "the queues are in a RabbitMQ: ask that"),
         },
         _ => refuse(StatusCode::NOT_FOUND, "there are /connections, /queues and /health"),

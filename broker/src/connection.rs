@@ -15,9 +15,9 @@ use tokio::task::{consume_budget, yield_now};
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use tokio::{join, select};
 
-use crate::backend::{Channel, Departure, Notice, Wanted};
+use crate::backend::{Cause, Channel, Departure, Failure, Notice, Wanted};
 use crate::gateway::Bridge;
-use crate::transport::{ClientTransport, SHUTTING_DOWN};
+use crate::transport::ClientTransport;
 
 /// How long pending backend requests may take at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -86,7 +86,8 @@ pub(crate) async fn serve<C: Channel>(
             biased;
             () = &mut shutdown, if grace_deadline.is_none() => {
                 grace_deadline = Some(Instant::now() + SHUTDOWN_GRACE);
-                bridge.fail(&mut server, None, ErrorResponse::new(SHUTTING_DOWN));
+                let response = ErrorResponse::new("broker is shutting down");
+                bridge.fail(&mut server, None, Failure::new(Cause::ShuttingDown, response));
             }
             () = sleep(grace_deadline), if bridge.is_open() => bridge.send_deferred_error(&mut server),
             is_finished = step(&mut link, &mut server) => if is_finished { break },

@@ -1,16 +1,18 @@
-//! Message storage: in memory, in RabbitMQ, or in your own [`Backend`].
+//! Message storage: in memory or in RabbitMQ.
 
 #[cfg(feature = "amqp")]
 mod amqp;
+mod failure;
 mod interface;
 mod memory;
 mod spelling;
 
 #[cfg(feature = "amqp")]
 pub use amqp::{Amqp, AmqpChannel, AmqpLimits, HostHeader};
+pub use failure::{Blame, Cause, Failure};
 pub use interface::{
-    Backend, Channel, Departure, Job, Notice, Outcome, Outgoing, QueueRecord, Queues, Submitted,
-    Totals, Wanted,
+    Backend, Channel, Departure, Job, Notice, Outcome, Outgoing, QueueRecord, Queues, Request,
+    Submitted, Totals, Wanted,
 };
 pub use memory::{Memory, MemoryLimits};
 

@@ -5,11 +5,13 @@ use stomp_proto::frame::name;
 use stomp_proto::server::ErrorResponse;
 use tracing::{info, warn};
 
+use crate::backend::{Cause, Failure};
+
 /// The length in bytes after which a reason is cut in the log. A destination can fill a frame head.
 const MAX_REASON_LEN: usize = 512;
 
 /// Logs why the planner refused a request, and returns its ERROR. Some clients do not show an ERROR.
-pub(super) fn refuse(session: &str, error: &PlanError) -> ErrorResponse {
+pub(super) fn refuse(session: &str, error: &PlanError) -> Failure {
     info!(session, reason = %log_line(&error.to_string()), "request refused");
     if matches!(error, PlanError::LimitExceeded { kind: PlannerLimit::Queues, .. }) {
         warn!(session, "a session has used too many /queue names; see --max-session-queues");
@@ -34,8 +36,13 @@ fn log_line(reason: &str) -> String {
     line
 }
 
-pub(super) fn failure(error: &PlanError) -> ErrorResponse {
-    let failure = ErrorResponse::new(error.message()).explanation(error.body());
+pub(super) fn failure(error: &PlanError) -> Failure {
+    let is_limit = matches!(error, PlanError::LimitExceeded { .. });
+    Failure::new(if is_limit { Cause::LimitExceeded } else { Cause::Refused }, response(error))
+}
+
+fn response(error: &PlanError) -> ErrorResponse {
+    let response = ErrorResponse::new(error.message()).explanation(error.body());
     match error {
         // RabbitMQ reports only "Processing error" for an invalid header value, so name the header
         // instead.
@@ -46,41 +53,45 @@ pub(super) fn failure(error: &PlanError) -> ErrorResponse {
         PlanError::Destination(DestinationError::Invalid { kind, rest }) => {
             let parts = if *kind == Kind::Exchange { 2 } else { 1 };
             if rest.matches('/').count() <= parts {
-                return failure;
+                return response;
             }
-            failure.explanation(error.body() + "Write a slash inside a name as %2F.\n")
+            response.explanation(error.body() + "Write a slash inside a name as %2F.\n")
         }
         // A tag is a letter, `_`, and the subscription's id or else its destination.
         PlanError::Cancelled(tag) => match tag.as_str().split_once('_') {
-            Some((_, subscription)) => failure.header(name::SUBSCRIPTION, subscription),
-            None => failure,
+            Some((_, subscription)) => response.header(name::SUBSCRIPTION, subscription),
+            None => response,
         },
-        PlanError::LimitExceeded { kind: PlannerLimit::Queues, .. } => failure.explanation(
+        PlanError::LimitExceeded { kind: PlannerLimit::Queues, .. } => response.explanation(
             error.body()
                 + "each /queue name counts until the session ends (--max-session-queues)\n",
         ),
-        _ => failure,
+        _ => response,
     }
 }
 
-pub(super) fn no_selectors() -> ErrorResponse {
-    ErrorResponse::new("selectors are not supported").explanation(
+pub(super) fn no_selectors() -> Failure {
+    let response = ErrorResponse::new("selectors are not supported").explanation(
         "the broker cannot filter by 'selector'; with --ignore-selectors it delivers every message\n",
-    )
+    );
+    Failure::new(Cause::Refused, response)
 }
 
 /// Refuses `browser:true`, with which ActiveMQ clients read a queue without consuming it.
-pub(super) fn no_browsing() -> ErrorResponse {
-    ErrorResponse::new("browsing is not supported")
-        .explanation("a subscription with 'browser:true' would consume the messages of the queue\n")
+pub(super) fn no_browsing() -> Failure {
+    let response = ErrorResponse::new("browsing is not supported").explanation(
+        "a subscription with 'browser:true' would consume the messages of the queue\n",
+    );
+    Failure::new(Cause::Refused, response)
 }
 
 /// Ends a session whose messages were requeued while one of its requests waited.
-pub(super) fn timed_out_while_waiting() -> ErrorResponse {
-    ErrorResponse::new("connection timed out").explanation(
+pub(super) fn timed_out_while_waiting() -> Failure {
+    let response = ErrorResponse::new("connection timed out").explanation(
         "the connection failed or missed its heart-beats while a request waited for capacity\n\
          its unacknowledged messages were requeued, and later acknowledgements were ignored\n",
-    )
+    );
+    Failure::new(Cause::TimedOut, response)
 }
 
 /// Describes why a header value is invalid. The value is not quoted because it may be a secret.
@@ -106,7 +117,7 @@ mod tests {
             ("reply-to", "header reply-to has an invalid value\n"),
         ] {
             let expected = ErrorResponse::new(format!("invalid {name}")).explanation(explanation);
-            assert_eq!(failure(&PlanError::InvalidValue { name }), expected);
+            assert_eq!(response(&PlanError::InvalidValue { name }), expected);
         }
     }
 }

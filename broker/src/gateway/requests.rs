@@ -18,7 +18,9 @@ use tracing::{info, warn};
 
 use super::refusals::{no_browsing, no_selectors, refuse, timed_out_while_waiting};
 use super::{Bridge, Server, Stage};
-use crate::backend::{Channel, Departure, Job, Login, Outcome, Outgoing, Submitted};
+use crate::backend::{
+    Cause, Channel, Departure, Failure, Job, Login, Outcome, Outgoing, Request, Submitted,
+};
 use crate::config::Selectors;
 use crate::names;
 use crate::records::user;
@@ -58,7 +60,7 @@ impl<C: Channel> Bridge<C> {
             // The backend answers DISCONNECT after all pending requests.
             Event::Disconnect { responder, .. } => {
                 self.is_leaving = true;
-                let submitted = self.channel.leave();
+                let submitted = self.channel.submit(Request::Disconnect);
                 self.answer(server, submitted, responder);
             }
             Event::Closed { reason, open } => {
@@ -74,7 +76,7 @@ impl<C: Channel> Bridge<C> {
                     );
                 }
                 self.unacknowledged.extend(tokens(open));
-                self.closing = Closing::of(&reason);
+                self.closing = Closing::of(&reason, self.cause);
                 self.stage = Stage::Ended;
             }
         }
@@ -104,7 +106,11 @@ impl<C: Channel> Bridge<C> {
             ConnectResponse::new(&*self.session).server(SOFTWARE).heart_beat(self.heart_beat);
         if let Err(Refused { error, value }) = server.accept(responder, &accept) {
             warn!(session = self.session, %error, "cannot send CONNECTED");
-            server.fail(value, &ErrorResponse::new("internal error"));
+            self.fail(
+                server,
+                value,
+                Failure::new(Cause::Internal, ErrorResponse::new("internal error")),
+            );
         }
     }
 
@@ -130,7 +136,7 @@ impl<C: Channel> Bridge<C> {
         &mut self,
         server: &mut Server<C>,
         frame: &'a SendFrame,
-    ) -> Result<Job<'a, C::Token>, ErrorResponse> {
+    ) -> Result<Job<'a, C::Token>, Failure> {
         let plan = self
             .planner
             .send(frame.headers(), names::queue)
@@ -139,7 +145,9 @@ impl<C: Channel> Bridge<C> {
             let Action::Consume { tag, .. } = action else { continue };
             let id = tag.subscription_id().unwrap_or_default();
             let subscription = server.open_subscription(id).map_err(|error| {
-                ErrorResponse::new("Processing error").explanation(error.to_string())
+                let response =
+                    ErrorResponse::new("Processing error").explanation(error.to_string());
+                Failure::new(Cause::Refused, response)
             })?;
             self.register(subscription, tag.clone());
         }
@@ -178,7 +186,8 @@ impl<C: Channel> Bridge<C> {
                     }
                 }
                 let job = Job::Carry { plan, message: None };
-                let submitted = self.channel.subscribe(job, responder.wants_receipt());
+                let wants_receipt = responder.wants_receipt();
+                let submitted = self.channel.submit(Request::Subscribe { job, wants_receipt });
                 self.answer(server, submitted, responder);
             }
             Err(error) => self.fail(server, responder, refuse(&self.session, &error)),
@@ -212,11 +221,7 @@ impl<C: Channel> Bridge<C> {
             return false;
         }
         let Some(consumer) = self.consumers.get(&subscription) else { return false };
-        if self.channel.allows_early_release(consumer) {
-            return true;
-        }
-        self.channel.release_later(consumer, subscription);
-        false
+        self.channel.request_release(consumer, subscription)
     }
 
     /// Frees the unacknowledged messages of a subscription whose queue is deleted.
@@ -326,7 +331,7 @@ impl<C: Channel> Bridge<C> {
         if self.departure == Some(Departure::Failed) {
             self.has_void_ack |= jobs.iter().any(|job| matches!(job, Job::Settle(..)));
         }
-        let submitted = self.channel.submit(jobs);
+        let submitted = self.channel.submit(Request::Jobs(jobs));
         self.answer(server, submitted, responder);
     }
 

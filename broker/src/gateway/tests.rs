@@ -18,10 +18,10 @@ struct Connection {
 }
 
 impl Connection {
-    async fn open(memory: &Memory, frames: &str) -> Self {
+    fn open(memory: &Memory, frames: &str) -> Self {
         let entry = Records::default().register(([127, 0, 0, 1], 1).into(), Protocol::Tcp);
-        let channel = memory.open().await.unwrap();
         let record = entry.record().clone();
+        let channel = memory.open(record.peer(), record.session());
         let max_queues = PlannerConfig::default().max_queues;
         let bridge = Bridge::new(record, channel, &Config::default(), &Limits::SERVER, max_queues);
         let server = Server::<MemoryChannel>::new(ServerConfig::new(), Instant::now());
@@ -53,10 +53,10 @@ impl Connection {
 async fn sends_received_before_a_lost_connection_wait_for_lagging_delivery() {
     const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/topic/a\n\n\0";
     let memory = Memory::new(MemoryLimits::default());
-    let mut reader = Connection::open(&memory, SUBSCRIBE).await;
+    let mut reader = Connection::open(&memory, SUBSCRIBE);
     let burst = "SEND\ndestination:/topic/a\n\nhi\0".repeat(2000);
     let own = "SUBSCRIBE\nid:0\ndestination:/queue/b\n\n\0SEND\ndestination:/queue/b\n\n\0";
-    let mut sender = Connection::open(&memory, &format!("{own}{burst}")).await;
+    let mut sender = Connection::open(&memory, &format!("{own}{burst}"));
     reader.turn();
     // The sender's next turn completes its waiting SEND, and then fails to deliver a message to it.
     sender.server.handle_lost();
@@ -74,16 +74,16 @@ async fn stalled_subscriber_does_not_end_a_sender_with_a_short_timeout() {
         let limits = MemoryLimits { max_queue_len: 100, max_wait, ..MemoryLimits::default() };
         let memory = Memory::new(limits);
         let subscribe = "SUBSCRIBE\nid:0\ndestination:/topic/a\nack:client\n\n\0";
-        let mut stalled = Connection::open(&memory, subscribe).await;
+        let mut stalled = Connection::open(&memory, subscribe);
         let burst = "SEND\ndestination:/topic/a\n\nhi\0".repeat(2);
-        let mut sender = Connection::open(&memory, &burst).await;
+        let mut sender = Connection::open(&memory, &burst);
         assert!(stalled.turn().starts_with("MESSAGE"));
         let notice = sender.bridge.next_notice(Wanted::All).await;
         assert!(matches!(notice, Notice::Done), "{max_wait:?}: {notice:?}");
     }
 }
 
-/// The test replaces the delivery in a notice, as a backend that wraps [`Memory`] could.
+/// The test replaces the delivery in a notice, because no backend produces such a one.
 #[tokio::test(start_paused = true)]
 async fn message_is_rejected_only_if_its_destination_or_id_cannot_be_written() {
     const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\n\n\0";
@@ -94,8 +94,8 @@ async fn message_is_rejected_only_if_its_destination_or_id_cannot_be_written() {
         (Delivery::builder("/queue/a").message_id("a\0b"), false),
     ] {
         let memory = Memory::new(MemoryLimits::default());
-        let mut reader = Connection::open(&memory, SUBSCRIBE).await;
-        let _sender = Connection::open(&memory, "SEND\ndestination:/queue/a\n\n\0").await;
+        let mut reader = Connection::open(&memory, SUBSCRIBE);
+        let _sender = Connection::open(&memory, "SEND\ndestination:/queue/a\n\n\0");
         let mut notice = reader.bridge.next_notice(Wanted::All).await;
         if let Notice::Message { delivery, .. } = &mut notice {
             *delivery = builder.build();

@@ -9,8 +9,7 @@ use tokio_tungstenite::tungstenite::error::{
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-/// The `message` header of the ERROR sent at shutdown.
-pub(crate) const SHUTTING_DOWN: &str = "broker is shutting down";
+use crate::backend::{Cause, Failure};
 
 const SEE_MAX_SIZE: &str = "that is --max-message-size and 64 KiB for the headers";
 
@@ -22,18 +21,21 @@ pub(crate) struct Closing {
 }
 
 impl Closing {
-    /// Chooses the WebSocket close code for a session that has ended.
+    /// Chooses the WebSocket close code for a session that has ended. `cause` is that of the
+    /// broker's own ERROR, if it sent one.
     ///
     /// 1003 is not used because both text and binary are accepted, 1010 is for clients, and 1012
     /// would promise a restart.
-    pub(crate) fn of(reason: &CloseReason) -> Self {
+    pub(crate) fn of(reason: &CloseReason, cause: Option<Cause>) -> Self {
         match reason {
             // After `Eof` or `Lost` the peer does not see the code.
             CloseReason::Disconnected | CloseReason::Eof | CloseReason::Lost => Self::normal(),
             CloseReason::Protocol(error) => Self::new(code_of_fault(error), "STOMP protocol error"),
-            CloseReason::Failed { message } => Self::new(code_of_failure(message), message),
+            CloseReason::Failed { message } => {
+                Self::new(code_of(cause.unwrap_or(Cause::Internal)), message)
+            }
             // All other close reasons of a server session are timeouts.
-            reason => Self::new(CloseCode::Policy, &reason.to_string()),
+            reason => Self::new(code_of(Cause::TimedOut), &reason.to_string()),
         }
     }
 
@@ -66,33 +68,19 @@ fn code_of_fault(error: &ProtocolError) -> CloseCode {
             HeadTooLong { .. } | TooManyHeaders { .. } | BodyTooLong { .. } => CloseCode::Size,
             _ => CloseCode::Protocol,
         },
-        ProtocolError::LimitExceeded(_) => CloseCode::Policy,
+        ProtocolError::LimitExceeded(_) => code_of(Cause::LimitExceeded),
         _ => CloseCode::Protocol,
     }
 }
 
-/// Returns the close code for an ERROR with this `message` header.
-fn code_of_failure(message: &str) -> CloseCode {
-    match message {
-        SHUTTING_DOWN => CloseCode::Away,
-        // A retry may find capacity.
-        "queue is full" | "resource_error" | "too many sessions" | "broker is blocked" => {
-            CloseCode::Again
+fn code_of(cause: Cause) -> CloseCode {
+    match cause {
+        Cause::AccessDenied | Cause::LimitExceeded | Cause::Refused | Cause::TimedOut => {
+            CloseCode::Policy
         }
-        // These `message` values mean that the server failed.
-        "internal error"
-        | "internal_error"
-        | "broker error"
-        | "broker is unavailable"
-        | "broker does not answer"
-        | "commit is incomplete"
-        | "message cannot be read"
-        | "not confirmed"
-        // AMQP's 320, which RabbitMQ sends when it is drained or stopped, or when an operator closes
-        // the connection. The client may retry.
-        | "connection_forced" => CloseCode::Error,
-        // Any other refusal, such as of a login, destination or header, is a policy violation.
-        _ => CloseCode::Policy,
+        Cause::Internal => CloseCode::Error,
+        Cause::NoCapacity => CloseCode::Again,
+        Cause::ShuttingDown => CloseCode::Away,
     }
 }
 
@@ -135,9 +123,12 @@ impl Fault {
         self.code == CloseCode::Size
     }
 
-    /// Returns the ERROR that reports the fault.
-    pub(crate) fn failure(&self) -> ErrorResponse {
-        ErrorResponse::new(self.message).explanation(&*self.explanation)
+    /// Returns the failure that reports the fault. The transport closes with the fault's own code.
+    pub(crate) fn failure(&self) -> Failure {
+        Failure::new(
+            Cause::Refused,
+            ErrorResponse::new(self.message).explanation(&*self.explanation),
+        )
     }
 
     pub(super) fn closing(&self) -> Closing {
@@ -153,7 +144,7 @@ mod tests {
     use super::*;
 
     fn code(reason: &CloseReason) -> u16 {
-        Closing::of(reason).frame().code.into()
+        Closing::of(reason, None).frame().code.into()
     }
 
     #[test]
@@ -180,24 +171,18 @@ mod tests {
         ] {
             assert_eq!(code(&reason), expected, "{reason}");
         }
-        for (message, expected) in [
-            ("broker is shutting down", 1001),
-            ("queue is full", 1013),
-            ("resource_error", 1013),
-            ("too many sessions", 1013),
-            ("broker is blocked", 1013),
-            ("commit is incomplete", 1011),
-            ("internal error", 1011),
-            ("broker is unavailable", 1011),
-            ("broker does not answer", 1011),
-            ("not confirmed", 1011),
-            ("connection_forced", 1011),
-            ("Bad CONNECT", 1008),
-            ("not_found", 1008),
+        for (cause, expected) in [
+            (Cause::ShuttingDown, 1001),
+            (Cause::AccessDenied, 1008),
+            (Cause::LimitExceeded, 1008),
+            (Cause::Refused, 1008),
+            (Cause::TimedOut, 1008),
+            (Cause::Internal, 1011),
+            (Cause::NoCapacity, 1013),
         ] {
-            let reason = CloseReason::Failed { message: message.into() };
-            assert_eq!(code(&reason), expected, "{reason}");
-            assert_eq!(Closing::of(&reason).frame().reason, message);
+            let frame =
+                Closing::of(&CloseReason::Failed { message: "why".into() }, Some(cause)).frame();
+            assert_eq!((frame.code.into(), &*frame.reason), (expected, "why"), "{cause:?}");
         }
     }
 
@@ -205,6 +190,6 @@ mod tests {
     fn a_reason_fits_into_a_control_frame() {
         let message = format!("{}\u{20ac}", "x".repeat(122));
         let reason = CloseReason::Failed { message: (*message).into() };
-        assert_eq!(Closing::of(&reason).frame().reason, "x".repeat(122));
+        assert_eq!(Closing::of(&reason, None).frame().reason, "x".repeat(122));
     }
 }

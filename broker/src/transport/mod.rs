@@ -13,7 +13,7 @@ mod tracked;
 mod websocket;
 
 pub(crate) use client::ClientTransport;
-pub(crate) use closing::{Closing, Fault, SHUTTING_DOWN};
+pub(crate) use closing::{Closing, Fault};
 pub(crate) use handshake::accept;
 pub(crate) use keepalive::Keepalive;
 pub(crate) use stream::Stream;

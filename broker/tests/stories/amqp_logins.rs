@@ -22,7 +22,7 @@ async fn guest_is_limited_to_loopback_by_default() {
         ("192.0.2.1:1", guest, true, true),
     ] {
         let amqp = Amqp::new(&uri()).unwrap().allow_remote_guest(allows_remote_guest);
-        let mut channel = amqp.open_for(peer.parse().unwrap()).await.unwrap();
+        let mut channel = amqp.open(peer.parse().unwrap(), "session");
         let login =
             login.map(|(name, passcode)| Login { name: name.into(), passcode: passcode.into() });
         channel.log_in(None, Vec::from_iter(login));
@@ -30,7 +30,7 @@ async fn guest_is_limited_to_loopback_by_default() {
             ErrorResponse::new("Bad CONNECT").explanation("guest may log in from loopback only\n");
         match within(channel.next_notice(Wanted::All)).await {
             Notice::Done if is_accepted => {}
-            Notice::Failed(failure) if !is_accepted => assert_eq!(failure, refusal),
+            Notice::Failed(failure) if !is_accepted => assert_eq!(failure.response, refusal),
             other => panic!("{peer} {other:?}"),
         }
         channel.close(Vec::new()).await;
@@ -62,7 +62,7 @@ async fn reply_queues_need_the_same_permissions_as_with_the_stomp_plugin() {
 async fn auth_mechanism_of_the_uri_never_skips_the_check_of_a_login() {
     let logs_in = async |mechanism: &str, login: Option<(&str, &str)>| {
         let amqp = Amqp::new(&format!("{}?auth_mechanism={mechanism}", uri())).unwrap();
-        let mut channel = amqp.open().await.unwrap();
+        let mut channel = amqp.open(([127, 0, 0, 1], 1).into(), "session");
         let login =
             login.map(|(name, passcode)| Login { name: name.into(), passcode: passcode.into() });
         channel.log_in(None, Vec::from_iter(login));

@@ -1,17 +1,14 @@
 //! What happens to the messages that are unacknowledged at UNSUBSCRIBE.
 
 use stomp_broker::Config;
-use stomp_broker::backend::{
-    Backend, Channel, Job, Login, Memory, MemoryLimits, Notice, Outcome, Submitted, Wanted,
-};
+use stomp_broker::backend::MemoryLimits;
 use stomp_proto::destination::Scheme;
 use stomp_proto::server::{AckInAuto, Dialect, Tolerance};
 use stomp_proto::{Limits, Version};
 
 use crate::admin::get;
 use crate::support::{
-    TestBroker, Wire, header, start, start_in_memory, start_with_backend, start_with_config,
-    start_with_scheme,
+    TestBroker, Wire, header, start, start_in_memory, start_with_config, start_with_scheme,
 };
 
 pub(crate) const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0";
@@ -161,12 +158,6 @@ async fn message_is_kept_if_the_dialect_could_refuse_its_late_ack() {
     }
 }
 
-#[tokio::test]
-async fn message_is_kept_for_a_third_partys_backend() {
-    let backend = ThirdParty(Memory::new(MemoryLimits::default()));
-    assert_kept_until_ack(&start_with_backend(Config::default(), backend).await, "").await;
-}
-
 /// Starts a topic subscription without a prefetch limit, and returns its first `count` messages.
 pub(crate) async fn receive_many(wire: &mut Wire, id: u32, count: usize) -> Vec<String> {
     let topic = format!("/topic/{id}");
@@ -260,44 +251,4 @@ async fn log_warns_once_for_a_session_that_reaches_the_limit() {
     assert_eq!(warnings.len(), 1, "{log}");
     let session = header(&connected, "session").unwrap();
     assert!(warnings[0].contains("WARN") && warnings[0].contains(session), "{log}");
-}
-
-/// Forwards the required methods of a backend or a channel.
-#[derive(Clone)]
-struct ThirdParty<T>(T);
-
-impl<B: Backend> Backend for ThirdParty<B> {
-    type Channel = ThirdParty<B::Channel>;
-
-    async fn open(&self) -> std::io::Result<Self::Channel> {
-        self.0.open().await.map(ThirdParty)
-    }
-}
-
-impl<C: Channel> Channel for ThirdParty<C> {
-    type Token = C::Token;
-
-    fn is_ready(&self) -> bool {
-        self.0.is_ready()
-    }
-
-    fn log_in(&mut self, host: Option<&str>, logins: Vec<Login>) -> Submitted {
-        self.0.log_in(host, logins)
-    }
-
-    fn submit(&mut self, jobs: Vec<Job<'_, C::Token>>) -> Submitted {
-        self.0.submit(jobs)
-    }
-
-    fn settle(&mut self, outcome: Outcome, deliveries: Vec<C::Token>) {
-        self.0.settle(outcome, deliveries);
-    }
-
-    async fn next_notice(&mut self, wanted: Wanted) -> Notice<C::Token> {
-        self.0.next_notice(wanted).await
-    }
-
-    async fn close(self, open: Vec<C::Token>) {
-        self.0.close(open).await;
-    }
 }

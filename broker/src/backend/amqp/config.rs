@@ -17,6 +17,7 @@ use super::health::Monitor;
 use super::login::{AmqpConnection, Endpoint};
 use super::quorum::QuorumQueues;
 use super::uri::MAX_VIRTUAL_HOST;
+use crate::backend::{Cause, Failure};
 use crate::tls::{TlsError, trust_pem};
 use crate::users::Login;
 
@@ -71,8 +72,8 @@ pub struct Amqp {
 /// A client's address, virtual host and credentials.
 #[derive(Debug)]
 pub(super) struct LoginRequest {
-    /// The client's address, or `None` if the channel was opened without one.
-    pub(super) peer: Option<SocketAddr>,
+    /// The client's address.
+    pub(super) peer: SocketAddr,
     /// The `host` header of CONNECT.
     pub(super) host: Option<String>,
     /// The credentials to try, in order.
@@ -260,7 +261,7 @@ impl Amqp {
             }
             logins => logins.iter().any(|login| login.name == "guest"),
         };
-        let is_remote = peer.is_some_and(|peer| !peer.ip().to_canonical().is_loopback());
+        let is_remote = !peer.ip().to_canonical().is_loopback();
         if is_guest && is_remote && !self.allows_remote_guest {
             return Err(Denial::RemoteGuest);
         }
@@ -332,7 +333,7 @@ impl Admission {
     pub(super) async fn enter(
         &self,
         on_wait: impl FnOnce(),
-    ) -> Result<(LoginPermit<'_>, SessionPermit<'_>), ErrorResponse> {
+    ) -> Result<(LoginPermit<'_>, SessionPermit<'_>), Failure> {
         let login_permit = if let Ok(permit) = self.logins.try_acquire() {
             permit
         } else {
@@ -343,10 +344,12 @@ impl Admission {
         Ok((login_permit, session_permit))
     }
 
-    fn full(&self) -> ErrorResponse {
+    fn full(&self) -> Failure {
         let max = self.limits.max_sessions;
-        ErrorResponse::new("too many sessions")
-            .explanation(format!("there are {max} sessions, which is the limit (--max-sessions)\n"))
+        let response = ErrorResponse::new("too many sessions").explanation(format!(
+            "there are {max} sessions, which is the limit (--max-sessions)\n"
+        ));
+        Failure::new(Cause::NoCapacity, response)
     }
 }
 
@@ -362,7 +365,7 @@ mod tests {
 
     fn enter(
         admission: &Admission,
-    ) -> Option<Result<(LoginPermit<'_>, SessionPermit<'_>), ErrorResponse>> {
+    ) -> Option<Result<(LoginPermit<'_>, SessionPermit<'_>), Failure>> {
         admission.enter(|| ()).now_or_never()
     }
 
@@ -397,7 +400,7 @@ mod tests {
         let Err(failure) = enter(&admission).unwrap() else { panic!("there are two sessions") };
         let expected = ErrorResponse::new("too many sessions")
             .explanation("there are 1 sessions, which is the limit (--max-sessions)\n");
-        assert_eq!(format!("{failure:?}"), format!("{expected:?}"));
+        assert_eq!(failure, Failure::new(Cause::NoCapacity, expected));
         drop(session_permit);
         assert!(enter(&admission).unwrap().is_ok());
     }

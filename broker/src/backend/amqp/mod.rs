@@ -31,7 +31,7 @@ use core::{fmt, mem};
 use std::io;
 
 use stomp_proto::destination::ConsumerTag;
-use stomp_proto::server::{ErrorResponse, SubscriptionId};
+use stomp_proto::server::SubscriptionId;
 use tokio::select;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
@@ -40,12 +40,13 @@ use tracing::{field, info, warn};
 
 use self::config::{CLOSE_TIMEOUT, LoginRequest};
 use self::consumers::Consumers;
-use self::failure::AmqpFailure;
 use self::message::Token;
 use self::step::{AmqpStep, ConsumerNumber, Leftovers, Start};
 use self::task::{Report, TaskCommand, work};
+use crate::backend::failure::{Cause, Failure};
+use crate::backend::interface::private::Sealed;
 use crate::backend::interface::{
-    Backend, Channel, Job, Notice, Outcome, Submitted, Totals, Wanted,
+    Backend, Channel, Departure, Job, Notice, Outcome, Queues, Request, Submitted, Totals, Wanted,
 };
 use crate::users::Login;
 
@@ -66,15 +67,17 @@ const CHECKS_PER_TIMEOUT: u32 = 4;
 /// waits with it, so without a limit one stalled queue would stop the ACKs and SENDs for all others.
 const MAX_SUBSCRIBE_DELAY: Duration = Duration::from_secs(2);
 
+impl Sealed for Amqp {}
+
 impl Backend for Amqp {
     type Channel = AmqpChannel;
 
-    async fn open(&self) -> io::Result<AmqpChannel> {
+    fn open(&self, peer: SocketAddr, session: &str) -> AmqpChannel {
         let (commands, receiver) = unbounded_channel();
         let (report, reports) = unbounded_channel();
-        Ok(AmqpChannel {
-            peer: None,
-            session_name: String::new(),
+        AmqpChannel {
+            peer,
+            session_name: session.to_owned(),
             has_login_waited: false,
             commands,
             reports,
@@ -85,14 +88,13 @@ impl Backend for Amqp {
             request_timeout: self.request_timeout,
             last_number: 0,
             consumers: Consumers::default(),
-            releasable: Vec::new(),
             last_check: Instant::now(),
             check_interval: self.consumer_timeout / CHECKS_PER_TIMEOUT,
-        })
+        }
     }
 
-    async fn open_for(&self, peer: SocketAddr) -> io::Result<AmqpChannel> {
-        Ok(AmqpChannel { peer: Some(peer), ..self.open().await? })
+    fn queues(&self, _from: usize, _count: usize) -> Option<Queues> {
+        None
     }
 
     /// Checks that RabbitMQ answers, on one connection as the user of the URI. That connection is
@@ -105,7 +107,7 @@ impl Backend for Amqp {
 
 /// One session's connection to RabbitMQ: the [`Channel`] of the [`Amqp`] backend.
 pub struct AmqpChannel {
-    peer: Option<SocketAddr>,
+    peer: SocketAddr,
     session_name: String,
     /// Whether the pending request is a login that has had to wait for others. It stays set after
     /// the wait, because the older logins time out first and pass on their permits too late.
@@ -121,8 +123,6 @@ pub struct AmqpChannel {
     request_timeout: Duration,
     last_number: ConsumerNumber,
     consumers: Consumers,
-    /// The subscriptions that the task has cleared since the last notice.
-    releasable: Vec<SubscriptionId>,
     last_check: Instant,
     check_interval: Duration,
 }
@@ -132,16 +132,7 @@ enum ChannelState {
     Open,
     /// RabbitMQ has stopped reading because of this alarm.
     Blocked(String),
-    Failed(PendingOutcome),
-}
-
-/// What is known about the pending requests after a failure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum PendingOutcome {
-    /// The oldest was refused, and no other was started.
-    OldestRefused,
-    /// Any of them may have taken effect.
-    Unknown,
+    Failed,
 }
 
 struct InFlight {
@@ -158,6 +149,8 @@ impl fmt::Debug for AmqpChannel {
     }
 }
 
+impl Sealed for AmqpChannel {}
+
 impl Channel for AmqpChannel {
     type Token = Token;
 
@@ -168,32 +161,30 @@ impl Channel for AmqpChannel {
         self.in_flight.len() < max && self.bytes < MAX_BYTES
     }
 
-    fn set_session_name(&mut self, name: &str) {
-        name.clone_into(&mut self.session_name);
-    }
-
     fn log_in(&mut self, host: Option<&str>, logins: Vec<Login>) -> Submitted {
         let host = host.map(str::to_owned);
         self.start(TaskCommand::LogIn(LoginRequest { peer: self.peer, host, logins }), 0)
     }
 
-    fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
-        self.start_jobs(jobs, |steps, settled| TaskCommand::Perform { steps, settled })
-    }
-
-    fn subscribe(&mut self, job: Job<'_, Token>, wants_receipt: bool) -> Submitted {
-        // The delay counts from now, so that the delays of queued SUBSCRIBEs do not add up. It
-        // leaves the later requests most of their timeout.
-        let mut start_by = Instant::now();
-        if wants_receipt {
-            start_by += MAX_SUBSCRIBE_DELAY.min(self.request_timeout / 4);
+    fn submit(&mut self, request: Request<'_, Token>) -> Submitted {
+        match request {
+            Request::Jobs(jobs) => {
+                self.start_jobs(jobs, |steps, settled| TaskCommand::Perform { steps, settled })
+            }
+            Request::Subscribe { job, wants_receipt } => {
+                // The delay counts from now, so that the delays of queued SUBSCRIBEs do not add up.
+                // It leaves the later requests most of their timeout.
+                let mut start_by = Instant::now();
+                if wants_receipt {
+                    start_by += MAX_SUBSCRIBE_DELAY.min(self.request_timeout / 4);
+                }
+                self.start_jobs(vec![job], |steps, _| TaskCommand::Subscribe { steps, start_by })
+            }
+            Request::Disconnect => {
+                let leftovers = mem::take(&mut self.consumers).into_leftovers();
+                self.start(TaskCommand::Leave(leftovers), 0)
+            }
         }
-        self.start_jobs(vec![job], |steps, _| TaskCommand::Subscribe { steps, start_by })
-    }
-
-    fn leave(&mut self) -> Submitted {
-        let leftovers = mem::take(&mut self.consumers).into_leftovers();
-        self.start(TaskCommand::Leave(leftovers), 0)
     }
 
     fn settle(&mut self, outcome: Outcome, deliveries: Vec<Token>) {
@@ -205,16 +196,18 @@ impl Channel for AmqpChannel {
         self.send_settlement(outcome, deliveries);
     }
 
-    fn allows_early_release(&self, _consumer: &ConsumerTag) -> bool {
-        self.consumers.unacked() <= MAX_UNACKED_AT_RELEASE
+    fn stop_deliveries(&mut self, _departure: Departure) -> bool {
+        false
     }
 
-    fn release_later(&mut self, consumer: &ConsumerTag, subscription: SubscriptionId) {
+    fn flush(&mut self) {}
+
+    fn request_release(&mut self, consumer: &ConsumerTag, subscription: SubscriptionId) -> bool {
+        if self.consumers.unacked() <= MAX_UNACKED_AT_RELEASE {
+            return true;
+        }
         self.consumers.release_later(consumer, subscription);
-    }
-
-    fn pop_releasable(&mut self) -> Option<SubscriptionId> {
-        self.releasable.pop()
+        false
     }
 
     async fn next_notice(&mut self, wanted: Wanted) -> Notice<Token> {
@@ -224,12 +217,12 @@ impl Channel for AmqpChannel {
             let unsent = self.consumers.take_unsent();
             self.send_settlement(Outcome::Unsent, unsent);
         }
-        while !matches!(self.state, ChannelState::Failed(_)) {
+        while self.state != ChannelState::Failed {
             let overdue = self.in_flight.front().map(|oldest| oldest.since + self.request_timeout);
             select! {
                 biased;
                 reports = self.reports.recv() => {
-                    let reports = reports.unwrap_or_else(|| Report::Failed(AmqpFailure::gone()));
+                    let reports = reports.unwrap_or_else(|| Report::Failed(failure::gone()));
                     if let Some(notice) = self.handle_report(reports) {
                         return notice;
                     }
@@ -246,25 +239,19 @@ impl Channel for AmqpChannel {
                     self.warn_of_timeout();
                     let alarm = match &self.state {
                         ChannelState::Blocked(reason) => Some(reason.as_str()),
-                        ChannelState::Open | ChannelState::Failed(_) => None,
+                        ChannelState::Open | ChannelState::Failed => None,
                     };
-                    return Notice::Failed(self.fail(AmqpFailure::overdue(alarm)));
+                    let failure = failure::overdue(alarm);
+                    self.state = ChannelState::Failed;
+                    return Notice::Failed(failure);
                 }
             }
         }
         core::future::pending().await
     }
 
-    fn is_outcome_unknown(&self) -> bool {
-        self.state == ChannelState::Failed(PendingOutcome::Unknown)
-    }
-
-    fn is_oldest_refused(&self) -> bool {
-        self.state == ChannelState::Failed(PendingOutcome::OldestRefused)
-    }
-
     async fn close(mut self, _open: Vec<Token>) {
-        self.leave();
+        self.submit(Request::Disconnect);
         let Self { commands, mut task, .. } = self;
         // The task finishes the queued commands, and closing the connection requeues the rest.
         drop(commands);
@@ -296,7 +283,7 @@ impl AmqpChannel {
         });
         let mut steps = match steps {
             Ok(steps) => steps,
-            Err(failure) => return Submitted::Failed(failure),
+            Err(response) => return Submitted::Failed(Failure::new(Cause::Refused, response)),
         };
         let mut settled = Leftovers::default();
         for step in &mut steps {
@@ -322,7 +309,7 @@ impl AmqpChannel {
     }
 
     fn handle_report(&mut self, reports: Report) -> Option<Notice<Token>> {
-        let peer = self.peer.map(field::display);
+        let peer = field::display(self.peer);
         match reports {
             Report::LoginQueued => self.has_login_waited = true,
             Report::Done(started) => {
@@ -335,8 +322,11 @@ impl AmqpChannel {
                 }
                 return Some(Notice::Done);
             }
-            Report::Failed(failure) => return Some(Notice::Failed(self.fail(failure))),
-            Report::Cleared(subscription) => self.releasable.push(subscription),
+            Report::Failed(failure) => {
+                self.state = ChannelState::Failed;
+                return Some(Notice::Failed(failure));
+            }
+            Report::Cleared(subscription) => return Some(Notice::Released(subscription)),
             Report::Alarm(Some(reason)) => {
                 warn!(peer, reason, "RabbitMQ blocks a sender");
                 self.state = ChannelState::Blocked(reason);
@@ -358,24 +348,5 @@ impl AmqpChannel {
             "RabbitMQ did not answer a request in time; see --request-timeout"
         };
         warn!(session = self.session_name, "{warning}");
-    }
-
-    fn fail(&mut self, failure: AmqpFailure) -> ErrorResponse {
-        let (response, outcome) = match failure {
-            // Even after a refusal the outcome is unknown if other requests were in flight, because
-            // they may have succeeded.
-            AmqpFailure::Refused(response) if self.in_flight.len() > 1 => {
-                (response, PendingOutcome::Unknown)
-            }
-            AmqpFailure::Refused(response) | AmqpFailure::OldestRefused(response) => {
-                (response, PendingOutcome::OldestRefused)
-            }
-            AmqpFailure::Unknown(response) => (response, PendingOutcome::Unknown),
-        };
-        self.state = ChannelState::Failed(outcome);
-        match outcome {
-            PendingOutcome::OldestRefused => response,
-            PendingOutcome::Unknown => response.header("outcome", "unknown"),
-        }
     }
 }

@@ -16,12 +16,12 @@ use tracing::{debug, field, warn};
 
 use super::config::{Amqp, LoginRequest};
 use super::consumers::Started;
-use super::failure::AmqpFailure;
+use super::failure;
 use super::link::{AmqpLink, Fault};
 use super::login::AmqpConnection;
 use super::message::Token;
 use super::step::{AmqpStep, Leftovers};
-use crate::backend::interface::Outcome;
+use crate::backend::{Blame, Failure, Outcome};
 
 /// How long to wait for the reason why RabbitMQ closed a channel.
 const REASON_TIMEOUT: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ pub(super) enum Report {
     /// The oldest pending command has taken effect and started these consumers.
     Done(Vec<Started>),
     /// A command or the connection failed. The task executes no further requests.
-    Failed(AmqpFailure),
+    Failed(Failure),
     /// All deliveries of this ended subscription are settled, so the session can release them.
     Cleared(SubscriptionId),
     /// RabbitMQ has stopped reading for this reason, or has resumed (`None`).
@@ -68,7 +68,7 @@ pub(super) async fn work(
         let _ = reports.send(report);
     };
     let Some(TaskCommand::LogIn(entry)) = commands.recv().await else { return };
-    let peer = entry.peer.map(field::display);
+    let peer = field::display(entry.peer);
     let admitted = select! {
         admitted = amqp.admission.enter(|| report(Report::LoginQueued)) => admitted,
         // The client disconnected while it waited for a login permit.
@@ -76,9 +76,9 @@ pub(super) async fn work(
     };
     let (login_permit, session_permit) = match admitted {
         Ok(admitted) => admitted,
-        Err(response) => {
+        Err(failure) => {
             warn!(peer, "login refused: too many sessions; see --max-sessions");
-            report(Report::Failed(AmqpFailure::Refused(response)));
+            report(Report::Failed(failure));
             return;
         }
     };
@@ -86,7 +86,7 @@ pub(super) async fn work(
         Ok(connected) => connected,
         Err(denial) => {
             warn!(peer, "login refused: {denial}");
-            report(Report::Failed(AmqpFailure::Refused(denial.response())));
+            report(Report::Failed(denial.failure()));
             return;
         }
     };
@@ -104,7 +104,7 @@ pub(super) async fn work(
     drop((connected, session_permit));
     report(match left {
         Ok(()) => Report::Done(Vec::new()),
-        Err(error) => Report::Failed(AmqpFailure::of(&error).with_unknown_outcome()),
+        Err(error) => Report::Failed(Failure { blame: Blame::Unknown, ..failure::of(&error) }),
     });
     // The session would treat an early end of the task as a failure.
     while commands.recv().await.is_some() {}
@@ -149,8 +149,8 @@ async fn serve(
     let is_oversized = fault.is_oversized();
     report(Report::Failed(match fault {
         Fault::Error(error) => reason(error, errors).await,
-        Fault::Midway(error) => reason(error, errors).await.with_unknown_outcome(),
-        Fault::Subscribe(error) => reason(error, errors).await.of_oldest(),
+        Fault::Midway(error) => Failure { blame: Blame::Unknown, ..reason(error, errors).await },
+        Fault::Subscribe(error) => failure::of_oldest(reason(error, errors).await),
         Fault::NotConfirmed(failure) => failure,
     }));
     if is_oversized {
@@ -189,8 +189,7 @@ async fn run_commands(
     // A command that arrived while a SUBSCRIBE was waiting.
     let mut held = None;
     let end = loop {
-        // These precede the result of the request that cleared them, because the session acts on
-        // them only at a notice.
+        // These precede the result of the request that cleared them, so its RECEIPT implies them.
         while let Some(subscription) = link.pop_cleared() {
             report(Report::Cleared(subscription));
         }
@@ -277,14 +276,14 @@ fn is_transaction(steps: &[AmqpStep]) -> bool {
 
 /// Finds the cause of an error. On a closing channel every step fails alike, and the cause arrives
 /// as an event.
-async fn reason(error: Error, mut errors: UnboundedReceiver<Error>) -> AmqpFailure {
+async fn reason(error: Error, mut errors: UnboundedReceiver<Error>) -> Failure {
     let cause = match error.kind() {
         ErrorKind::InvalidChannelState(..) => {
             timeout(REASON_TIMEOUT, errors.recv()).await.ok().flatten()
         }
         _ => None,
     };
-    AmqpFailure::of(&cause.unwrap_or(error))
+    failure::of(&cause.unwrap_or(error))
 }
 
 #[cfg(test)]
@@ -301,7 +300,11 @@ mod tests {
         let (report, mut reports) = unbounded_channel();
         let task = tokio::spawn(work(amqp.clone(), receiver, report));
         commands
-            .send(TaskCommand::LogIn(LoginRequest { peer: None, host: None, logins: Vec::new() }))
+            .send(TaskCommand::LogIn(LoginRequest {
+                peer: ([127, 0, 0, 1], 1).into(),
+                host: None,
+                logins: Vec::new(),
+            }))
             .unwrap();
         drop(commands);
         // This would hang if the task kept waiting for a permit.

@@ -22,14 +22,17 @@ use ::core::net::SocketAddr;
 use ::core::time::Duration;
 use stomp_proto::destination::name::PERSISTENT;
 use stomp_proto::destination::{Action, ConsumerTag, DeliveryMode};
+use stomp_proto::server::SubscriptionId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
-use tracing::{field, warn};
+use tracing::warn;
 
 use self::core::Store;
 use self::mailbox::Mail;
+use crate::backend::failure::{Cause, Failure};
+use crate::backend::interface::private::Sealed;
 use crate::backend::interface::{
-    Backend, Channel, Departure, Job, Notice, Outcome, Queues, Submitted, Totals, Wanted,
+    Backend, Channel, Departure, Job, Notice, Outcome, Queues, Request, Submitted, Totals, Wanted,
 };
 use crate::users::{Login, Users};
 use queue::{Assignment, SessionId, Token};
@@ -114,17 +117,20 @@ impl Memory {
     }
 }
 
+impl Sealed for Memory {}
+
 impl Backend for Memory {
     type Channel = MemoryChannel;
 
-    async fn open(&self) -> io::Result<MemoryChannel> {
+    fn open(&self, peer: SocketAddr, name: &str) -> MemoryChannel {
         let wake = Arc::new(Notify::new());
         let session = lock(&self.store).open(wake.clone());
+        lock(&self.store).set_name(session, name);
         let Self { store, max_wait, stall_check, users, persistence_warning } = self.clone();
-        Ok(MemoryChannel {
+        MemoryChannel {
             store,
             session,
-            session_name: String::new(),
+            session_name: name.to_owned(),
             wake,
             fetched: VecDeque::new(),
             consumed: Vec::new(),
@@ -132,23 +138,15 @@ impl Backend for Memory {
             max_wait,
             stall_check,
             users,
-            peer: None,
+            peer,
             persistence_warning,
             wanted: Wanted::All,
             next_check: Instant::now(),
-        })
-    }
-
-    async fn open_for(&self, peer: SocketAddr) -> io::Result<MemoryChannel> {
-        Ok(MemoryChannel { peer: Some(peer), ..self.open().await? })
+        }
     }
 
     fn queues(&self, from: usize, count: usize) -> Option<Queues> {
         Some(lock(&self.store).queues(from, count))
-    }
-
-    fn dropped(&self, queue: &str) -> u64 {
-        lock(&self.store).dropped(queue)
     }
 
     async fn health(&self) -> io::Result<Totals> {
@@ -164,7 +162,7 @@ pub struct MemoryChannel {
     store: Arc<Mutex<Store>>,
     session: SessionId,
     session_name: String,
-    peer: Option<SocketAddr>,
+    peer: SocketAddr,
     wake: Arc<Notify>,
     /// The rest of the current batch.
     fetched: VecDeque<Mail>,
@@ -182,6 +180,8 @@ pub struct MemoryChannel {
     persistence_warning: Arc<Once>,
 }
 
+impl Sealed for MemoryChannel {}
+
 impl Channel for MemoryChannel {
     type Token = Token;
 
@@ -189,24 +189,24 @@ impl Channel for MemoryChannel {
         self.wait_deadline.is_none()
     }
 
-    fn set_session_name(&mut self, name: &str) {
-        name.clone_into(&mut self.session_name);
-        lock(&self.store).set_name(self.session, name);
-    }
-
     /// Ignores `host`, because this backend has no virtual hosts.
     fn log_in(&mut self, _host: Option<&str>, logins: Vec<Login>) -> Submitted {
         match &self.users {
             Some(users) if !users.admit(&logins) => {
                 let why = users.refusal_reason(&logins);
-                warn!(peer = self.peer.map(field::display), "login refused: {why}");
+                warn!(peer = %self.peer, "login refused: {why}");
                 Submitted::Failed(refusal::access())
             }
             Some(_) | None => Submitted::Done,
         }
     }
 
-    fn submit(&mut self, jobs: Vec<Job<'_, Token>>) -> Submitted {
+    fn submit(&mut self, request: Request<'_, Token>) -> Submitted {
+        let jobs = match request {
+            Request::Jobs(jobs) => jobs,
+            Request::Subscribe { job, .. } => vec![job],
+            Request::Disconnect => Vec::new(),
+        };
         if let [Job::Settle(Outcome::Consumed, deliveries)] = jobs.as_slice() {
             if self.wait_deadline.is_none() {
                 self.consumed.extend(deliveries);
@@ -221,7 +221,7 @@ impl Channel for MemoryChannel {
         }
         if self.wait_deadline.is_some() {
             // The caller ignored `is_ready`, and only one request can wait.
-            return Submitted::Failed(refusal::full());
+            return Submitted::Failed(Failure::new(Cause::NoCapacity, refusal::full()));
         }
         let steps = steps(jobs);
         let result = lock(&self.store).perform(self.session, steps);
@@ -264,7 +264,7 @@ impl Channel for MemoryChannel {
         drop(store);
     }
 
-    fn allows_early_release(&self, _consumer: &ConsumerTag) -> bool {
+    fn request_release(&mut self, _consumer: &ConsumerTag, _subscription: SubscriptionId) -> bool {
         true
     }
 

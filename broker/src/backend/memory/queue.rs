@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
+use core::num::NonZeroU64;
 use core::ops::RangeInclusive;
 
 use stomp_proto::SharedStr;
@@ -148,6 +149,7 @@ impl Queue {
             unacknowledged: self.unsettled.len(),
             bytes: self.bytes,
             consumers: self.consumers.len(),
+            dropped: NonZeroU64::new(self.dropped),
         }
     }
 

@@ -4,33 +4,37 @@ use stomp_proto::server::ErrorResponse;
 use tracing::warn;
 
 use super::limits::MemoryLimits;
+use crate::backend::{Cause, Failure};
 
 /// The reason why a request has failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Refusal {
-    /// The request has reached a limit at `queue`. The `warning` names the option that raises it.
+    /// There is no capacity for the request at `queue`. The `warning` names the option that adds some.
     Limit { response: ErrorResponse, queue: Box<str>, warning: &'static str },
     /// No option would have allowed the request.
     Other(ErrorResponse),
 }
 
 impl Refusal {
-    /// Logs the warning of a limit, and returns the ERROR. Release the store's lock first, because
+    /// Logs the warning of a limit, and returns the failure. Release the store's lock first, because
     /// writing the log can block.
-    pub(super) fn report(self, session: &str) -> ErrorResponse {
+    pub(super) fn report(self, session: &str) -> Failure {
         match self {
             Self::Limit { response, queue, warning } => {
                 warn!(session, ?queue, "{warning}");
-                response
+                Failure::new(Cause::NoCapacity, response)
             }
-            Self::Other(response) => response,
+            Self::Other(response) => Failure::new(Cause::Refused, response),
         }
     }
 }
 
 /// The login was refused. The text reveals neither the name nor whether that user exists.
-pub(super) fn access() -> ErrorResponse {
-    ErrorResponse::new("Bad CONNECT").explanation("access refused\n")
+pub(super) fn access() -> Failure {
+    Failure::new(
+        Cause::AccessDenied,
+        ErrorResponse::new("Bad CONNECT").explanation("access refused\n"),
+    )
 }
 
 /// There is no such exchange or queue.

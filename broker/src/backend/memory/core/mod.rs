@@ -1,6 +1,4 @@
 //! The queues, exchanges and sessions of the in-memory backend, which share one lock.
-//!
-//! The module keeps the name `core` because that is part of a log target.
 
 mod capacity;
 mod dry_run;
@@ -99,10 +97,6 @@ impl Store {
         let some = self.names.values().skip(from).take(count);
         let queues = some.filter_map(|id| self.queues.get(id)).map(Queue::record);
         Queues { total: self.names.len(), queues: queues.collect() }
-    }
-
-    pub(super) fn dropped(&self, queue: &str) -> u64 {
-        self.queue_named(queue).map_or(0, |queue| queue.dropped)
     }
 
     pub(super) fn totals(&self) -> Totals {
