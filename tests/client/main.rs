@@ -3,7 +3,6 @@
 #![cfg(test)]
 
 mod acknowledgements;
-mod any_order;
 mod browsing;
 mod clock;
 mod closing;
