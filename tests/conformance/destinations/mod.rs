@@ -40,13 +40,13 @@ fn formatting_matches_the_vectors() {
 #[test]
 fn plans_match_the_vectors() {
     for vector in vectors("plan", 47) {
-        let mut config = PlannerConfig::default();
-        config.scheme = match string(&vector["variant"]) {
+        let scheme = match string(&vector["variant"]) {
             "original" => Scheme::Original,
             "current" => Scheme::Current,
             other => panic!("unknown variant {other}"),
         };
-        let original = config.scheme == Scheme::Original;
+        let original = scheme == Scheme::Original;
+        let mut config = PlannerConfig { scheme, ..PlannerConfig::default() };
         if let Some(exchange) = vector["topic"].as_str() {
             config.topic_exchange = exchange.into();
         }
