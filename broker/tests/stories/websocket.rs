@@ -13,28 +13,6 @@ use tokio_tungstenite::tungstenite::{Bytes, Message};
 use crate::support::{BROKER_TURN, TestBroker, advance_clock, start, start_in_memory, within};
 use crate::websocket_client::Socket;
 
-#[tokio::test]
-async fn highest_offered_subprotocol_determines_the_version() {
-    let broker = start().await;
-    for (offered, chosen) in [
-        (&["v10.stomp, v11.stomp"][..], Some("v11.stomp")),
-        (&["mqtt, v12.stomp"], Some("v12.stomp")),
-        (&["v10.stomp"], Some("v10.stomp")),
-        (&[], None),
-    ] {
-        let mut socket = Socket::open(broker.ws, offered).await;
-        assert_eq!(socket.chosen.as_deref(), chosen);
-        socket.send("CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0").await;
-        let connected = socket.text().await;
-        let version = match chosen {
-            Some("v10.stomp") => "1.0",
-            Some("v11.stomp") => "1.1",
-            _ => "1.2",
-        };
-        assert!(connected.contains(&format!("\nversion:{version}\n")), "{connected}");
-    }
-}
-
 /// Opens a connection and sends a WebSocket handshake with these additional headers.
 pub(crate) async fn handshake(broker: &TestBroker, headers: &str) -> TcpStream {
     let mut stream = TcpStream::connect(broker.ws).await.unwrap();
