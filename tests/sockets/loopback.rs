@@ -1,52 +1,49 @@
-//! Both ends over loopback TCP, on blocking sockets and real threads.
+//! What only the blocking driver does. `tokio/tests/drivers` has the cases that all drivers share.
 
-use std::io::{Read, Write};
+use core::time::Duration;
+use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::sync::mpsc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Instant;
 
-use bytes::Bytes;
 use stomp_proto::blocking::Driver;
 use stomp_proto::client::{
     AckMode, AckRequest, EndTransaction, Event, SendRequest, SubscribeRequest,
 };
-use stomp_proto::codec::DecodeErrorKind;
 use stomp_proto::driver::Activity;
-use stomp_proto::{
-    Client, ClientConfig, CloseReason, Io, ProtocolError, Server, ServerConfig, Session,
-};
+use stomp_proto::{Client, ClientConfig, CloseReason, Io, Server, ServerConfig, Session};
 use stomp_test::broker_app::BrokerApp;
 use stomp_test::describe;
 use stomp_test::peer::sockets;
 
-use crate::broker::{self, FORBIDDEN, generous_limits};
+use crate::broker::{self, generous_limits};
 use crate::{Outcome, Thread, join, with_timeout};
 
 const QUEUE: &str = "/queue/a";
 
-/// More megabytes than the socket buffers hold.
-const MEGABYTES: u8 = 48;
-
-/// Two drivers that did not read during a blocked write would deadlock here.
+/// Only the driver's own retries can resume a blocked write, because no input wakes it.
 #[test]
-fn both_ends_write_megabytes_at_the_same_time() -> Outcome<()> {
+fn blocked_write_resumes_although_the_peer_sends_nothing() -> Outcome<()> {
+    /// More than the socket buffers hold.
+    const LEN: usize = 48 << 20;
     with_timeout(|| {
-        // However early the client disconnects, the receipt for DISCONNECT follows all messages.
-        for disconnect_at in [0, MEGABYTES - 1] {
-            let (mut driver, broker) = connected()?;
-            driver.session().subscribe(&SubscribeRequest::new(QUEUE))?;
-            send_megabytes(driver.session())?;
-            for number in 0..MEGABYTES {
-                if number == disconnect_at {
-                    driver.session().disconnect(Instant::now())?;
-                }
-                let Some(Event::Message(message)) = driver.next_event() else { panic!("{number}") };
-                assert!(message.body() == &megabyte(number), "message {number}");
-            }
-            assert_eq!(remaining_events(&mut driver), ["CLOSED Disconnected"]);
-            assert_eq!(join(broker)?.closed, Some(CloseReason::Disconnected));
-        }
+        let (near, mut far) = sockets();
+        let mut driver = Driver::new(client()?, near)?;
+        driver.flush()?;
+        far.write_all(b"CONNECTED\nversion:1.2\n\n\0")?;
+        assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+        driver.session().send(&SendRequest::new(QUEUE).body(vec![b'x'; LEN]))?;
+        // Fill the socket before the peer reads.
+        assert_eq!(driver.next_event_timeout(Duration::ZERO), Err(RecvTimeoutError::Timeout));
+        let reader = thread::spawn(move || {
+            thread::sleep(Duration::from_millis(100));
+            Ok(io::copy(&mut far, &mut io::sink())?)
+        });
+        driver.flush()?;
+        let written = driver.into_session().stats().bytes_written;
+        assert!(written > LEN as u64);
+        assert_eq!(join(reader)?, written);
         Ok(())
     })
 }
@@ -201,43 +198,6 @@ fn describe(event: &Event) -> String {
     describe::client_event(event, |message| message.body().escape_ascii().to_string())
 }
 
-/// Closing a socket with unread input resets it and can discard the ERROR (STOMP 1.2, "Connection Lingering").
-#[test]
-fn an_error_arrives_although_the_rest_of_the_input_is_not_read() -> Outcome<()> {
-    with_timeout(|| {
-        let (mut socket, broker) = connect();
-        socket.write_all(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0BOGUS\n\n\0")?;
-        for number in 0..MEGABYTES {
-            socket.write_all(&megabyte(number))?;
-        }
-        socket.shutdown(Shutdown::Write)?;
-        let mut answer = String::new();
-        socket.read_to_string(&mut answer)?;
-        let (_, error) = answer.split_once('\0').ok_or("no CONNECTED")?;
-        let explanation = "unknown command at byte 2 of its line (stream offset 37)";
-        assert!(error.starts_with("ERROR\nmessage:unknown command\n"), "{error}");
-        assert!(error.ends_with(&format!("\n\n{explanation}\0")), "{error}");
-        let Some(CloseReason::Protocol(ProtocolError::Decode(error))) = join(broker)?.closed else {
-            return Err("the broker accepted the frame".into());
-        };
-        assert_eq!(error.kind, DecodeErrorKind::UnknownCommand);
-        Ok(())
-    })
-}
-
-#[test]
-fn error_reaches_a_client_with_a_large_outbox() -> Outcome<()> {
-    with_timeout(|| {
-        let (mut driver, broker) = connected()?;
-        let receipt = driver.session().next_receipt();
-        driver.session().send(&SendRequest::new(FORBIDDEN).receipt(receipt))?;
-        send_megabytes(driver.session())?;
-        assert_eq!(remaining_events(&mut driver), ["CLOSED by ERROR about 1: access refused"]);
-        assert!(matches!(join(broker)?.closed, Some(CloseReason::Failed { .. })));
-        Ok(())
-    })
-}
-
 #[test]
 fn reset_is_reported_as_lost() -> Outcome<()> {
     with_timeout(|| {
@@ -317,27 +277,11 @@ fn client() -> Outcome<Client<Instant>> {
     Ok(Client::new(config, Instant::now())?)
 }
 
-fn send_megabytes(client: &mut Client<Instant>) -> Outcome<()> {
-    for number in 0..MEGABYTES {
-        client.send(&SendRequest::new(QUEUE).body(megabyte(number)))?;
-    }
-    Ok(())
-}
-
-fn megabyte(number: u8) -> Bytes {
-    vec![number; 1 << 20].into()
-}
-
-/// Returns a socket to a broker that runs in its own thread.
-fn connect() -> (TcpStream, Thread<BrokerApp>) {
-    let (near, far) = sockets();
-    (near, thread::spawn(move || broker::serve(broker::empty(), far)))
-}
-
-/// Like `connect`, with a client that has received CONNECTED.
+/// Returns a client that has received CONNECTED from a broker in another thread.
 fn connected() -> Outcome<(Driver<Client>, Thread<BrokerApp>)> {
-    let (socket, broker) = connect();
-    let mut driver = Driver::new(client()?, socket)?;
+    let (near, far) = sockets();
+    let broker = thread::spawn(move || broker::serve(broker::empty(), far));
+    let mut driver = Driver::new(client()?, near)?;
     assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
     Ok((driver, broker))
 }
