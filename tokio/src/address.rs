@@ -22,10 +22,10 @@ use crate::credentials::Credentials;
 /// `%3F`, or pass them unescaped to [`Config::login`](crate::Config::login) and
 /// [`Config::passcode`](crate::Config::passcode).
 ///
-/// A URL that evidently lacks these escapes is refused, such as `stomp://u:p@ss/w@broker:61613`. Without the
-/// port, that URL has the same form as `stomp://u:p@broker/team@prod`, and is read like it, as RFC 3986
-/// requires. Likewise `ws://u:12/a?b=c@broker` has the form of `ws://broker:80/ws?user=me@mail`.
-/// [`Address::parse_strict`] refuses all of these: use it for URLs from users or configuration files.
+/// Write an `@` after the host as `%40`. Otherwise the URL is refused, because an unescaped passcode, as in
+/// `stomp://u:p@ss/w@broker`, would choose the host. The one exception is the query of a WebSocket URL
+/// that has a path and no credentials, such as `ws://broker:80/ws?user=me@mail`. `ws://u:12/a?b=c@broker`
+/// has that form too, so its host is `u`.
 ///
 /// The path segments `.` and `..` are resolved, so set a virtual host that has one with
 /// [`Address::with_virtual_host`]. In a WebSocket handshake, an interim response such as HTTP 103
@@ -54,26 +54,13 @@ pub enum AddressError {
     MissingHost,
     /// The user, passcode or virtual host is not UTF-8 after percent-decoding.
     NotUtf8,
-    /// The host is ambiguous, because the user or passcode appears to contain this character unescaped.
+    /// The host is ambiguous, because an `@` follows this character, which can be part of a user or passcode.
     Unescaped(char),
     /// The URL has a fragment, or a query although it is not a WebSocket URL.
     Parameters,
 }
 
 impl Address {
-    /// Parses a URL so that unescaped credentials can never select another host.
-    ///
-    /// # Errors
-    ///
-    /// The errors of [`str::parse`], and [`AddressError::Unescaped`] for any `@` after the host. Write that
-    /// as `%40`.
-    pub fn parse_strict(text: &str) -> Result<Self, AddressError> {
-        match Ambiguity::find(text) {
-            Some(ambiguity) => Err(AddressError::Unescaped(ambiguity.delimiter)),
-            None => text.parse(),
-        }
-    }
-
     /// Returns the broker's host name or IP address.
     #[must_use]
     pub fn host(&self) -> &str {
@@ -127,8 +114,8 @@ impl FromStr for Address {
     fn from_str(text: &str) -> Result<Self, AddressError> {
         const TLS: bool = cfg!(feature = "tls-no-provider");
         const WEBSOCKET: bool = cfg!(feature = "websocket");
-        if let Some(ambiguity) = Ambiguity::find(text).filter(Ambiguity::is_in_credentials) {
-            return Err(AddressError::Unescaped(ambiguity.delimiter));
+        if let Some(delimiter) = delimiter_before_at(text) {
+            return Err(AddressError::Unescaped(delimiter));
         }
         let (text, zone) = split_zone(text).unwrap_or((text.to_owned(), ""));
         let url = Url::parse(&text).map_err(AddressError::Url)?;
@@ -173,51 +160,16 @@ impl FromStr for Address {
     }
 }
 
-/// A URL of the form `scheme://authority/path@tail`, whose host is either in `authority` or in `tail`.
-struct Ambiguity<'a> {
-    is_websocket: bool,
-    authority: &'a str,
-    delimiter: char,
-    path: &'a str,
-    tail: &'a str,
-}
-
-impl<'a> Ambiguity<'a> {
-    fn find(text: &'a str) -> Option<Self> {
-        let (scheme, rest) = text.split_once("://")?;
-        let is_websocket = scheme.trim_start().starts_with(['w', 'W']);
-        let (before, tail) = rest.rsplit_once('@')?;
-        // In a WebSocket URL, `url` reads the backslash of `DOMAIN\user` as a slash.
-        let delimiter = before
-            .chars()
-            .find(|character| "#/?".contains(*character) || (is_websocket && *character == '\\'))?;
-        let (authority, path) = before.split_once(delimiter)?;
-        Some(Self { is_websocket, authority, delimiter, path, tail })
-    }
-
-    /// Returns whether the delimiter is evidently part of a login or passcode.
-    fn is_in_credentials(&self) -> bool {
-        let Self { is_websocket, authority, delimiter, path, tail } = *self;
-        let can_follow_host = delimiter == '/' || (delimiter == '?' && is_websocket);
-        let tail_host = tail.split(['/', '?', '&']).next().unwrap_or_default();
-        let has_port =
-            tail_host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        let may_have_passcode = authority.contains(':') || path.contains(':');
-        let tail_is_broker = if may_have_passcode {
-            has_port || tail.starts_with('[') || (!is_websocket && tail.contains('/'))
-        } else {
-            has_port && !path.contains('=')
-        };
-        if !can_follow_host || tail_is_broker {
-            return true;
-        }
-        // In `u:12/x@broker` the colon starts a passcode, but in `broker:80/ws?u=a@b` it starts a port.
-        let has_colon = !authority.contains('@') && may_have_passcode;
-        let is_query_value = is_websocket
-            && path.split_once('?').is_some_and(|(_, query)| query.contains('='))
-            && !tail.contains('/');
-        has_colon && !is_query_value
-    }
+/// Returns the character that ends the host, if an `@` after it makes that host ambiguous.
+fn delimiter_before_at(text: &str) -> Option<char> {
+    // `url` accepts a WebSocket URL without its slashes, and reads the backslash of `DOMAIN\user` as one.
+    let (scheme, rest) = text.split_once("://").or_else(|| text.split_once(':'))?;
+    let is_websocket = scheme.trim_start().starts_with(['w', 'W']);
+    let delimiters: &[char] = if is_websocket { &['/', '?', '#', '\\'] } else { &['/', '?', '#'] };
+    let (before_at, _) = rest.rsplit_once('@')?;
+    let delimiter = before_at.chars().find(|character| delimiters.contains(character))?;
+    let is_only_in_query = before_at.split_once('?').is_some_and(|(start, _)| !start.contains('@'));
+    if is_websocket && delimiter == '/' && is_only_in_query { None } else { Some(delimiter) }
 }
 
 /// Takes the zone out of `[fe80::1%25eth0]` (RFC 6874), because `url` refuses it.
@@ -334,7 +286,13 @@ mod tests {
             ("stomp://alice:p@4711/w@broker/%2F", "%2F"),
             ("stomp://corp/alice@broker:61613", "%2F"),
             ("ws://corp\\alice:4711@broker/ws", "%5C"),
-            ("ws://alice:4711/a?b=c@broker/ws", "%2F"),
+            ("stomp://alice:p@4711/w@broker", "%2F"),
+            ("ws:alice:p@4711/w@broker", "%2F"),
+            ("ws://alice:4711/w@broker/ws?a=b@c", "%2F"),
+            ("ws://alice:4711?w@broker", "%3F"),
+            ("ws://alice:4711@broker/ws?user=me@mail.test", "%40"),
+            ("ws://broker/@team/ws", "%40"),
+            ("stomp://broker/team@prod", "%40"),
             ("ws://alice:p@4711/a?b=@broker:80", "%2F"),
             ("stomp://broker?heart-beat=10000,10000", "`Config`"),
             ("stomp://broker/prod#eu", "%23"),
@@ -356,21 +314,16 @@ mod tests {
         for (text, shown) in [
             ("stomp://[::1]", "[::1]:61613"),
             ("stomp://[fe80::1%25eth0]:1", "[fe80::1%eth0]:1"),
-            ("STOMP://my_broker/a@b", "my_broker:61613"),
+            ("STOMP://my_broker/a%40b", "my_broker:61613"),
             ("stomp://bücher.example", "xn--bcher-kva.example:61613"),
             ("stomp://alice:h@[u%25s]h@broker", "broker:61613"),
             ("stomp+ssl://broker", "broker:61614"),
             ("stomp://me@mail.test:p@ss@broker", "broker:61613"),
-            ("stomp://u:p@broker/team@prod", "broker:61613"),
-            ("ws://u:p@broker/@team/ws", "broker:80"),
-            ("stomp://u:p@[::1]/team@prod", "[::1]:61613"),
-            ("stomp://u:p@broker:61613/team@prod", "broker:61613"),
+            ("stomp://u:p@[::1]/team%40prod", "[::1]:61613"),
             ("ws://broker:8080/ws?user=me@mail.test", "broker:8080"),
-            ("ws://broker?user=me@mail.test", "broker:80"),
-            ("ws://broker/ws?auth=me@corp:secret", "broker:80"),
-            ("ws://broker/ws?sip=me@corp:5060", "broker:80"),
-            ("ws://u:p@broker/ws?user=@me:matrix.test", "broker:80"),
-            ("stomp://broker/team@prod/eu", "broker:61613"),
+            ("ws://broker/?user=me@mail.test", "broker:80"),
+            ("ws://broker/ws?sip=me@corp:5060&to=you@corp", "broker:80"),
+            ("ws://u:p@broker/ws?user=%40me:matrix.test", "broker:80"),
             ("wss://broker/ws?token=hush", "broker:443"),
         ] {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), shown);
@@ -378,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_never_select_another_host_with_a_port_or_strict_parsing() {
+    fn credentials_never_select_another_host() {
         let mut random = fastrand::Rng::with_seed(1);
         let pieces = ["a", "b.c", "12", "@", "/", "\\", ":", "?", "#"];
         let mut word = || -> String {
@@ -386,11 +339,15 @@ mod tests {
         };
         let mut accepted = 0;
         for scheme in ["stomp", "ws"].repeat(2000) {
-            let text = format!("{scheme}://{}:{}@broker", word(), word());
-            let results = [Address::parse_strict(&text), format!("{text}:61613").parse()];
-            for address in results.into_iter().flatten() {
-                assert_eq!(address.host, "broker", "{text}");
+            let credentials = format!("{}:{}", word(), word());
+            let text = format!("{scheme}://{credentials}@broker");
+            let Ok(address) = text.parse::<Address>() else { continue };
+            if address.host == "broker" {
                 accepted += 1;
+            } else {
+                // The exception: these credentials have the form of a host, a path and a query.
+                let (start, _) = credentials.split_once('?').expect(&text);
+                assert!(scheme == "ws" && start.contains('/') && !start.contains('@'), "{text}");
             }
         }
         assert!(accepted > 100);
