@@ -238,6 +238,31 @@ impl From<SendError> for Error {
     }
 }
 
+impl ConnectError {
+    /// Returns the text with which the server refused or closed a WebSocket, if it sent one.
+    ///
+    /// That is the target of a redirect, the first line of another HTTP response's body (at most 1 KiB), a
+    /// subprotocol that is not STOMP, or the reason of a Close message whose code is not 1000.
+    ///
+    /// The text can repeat a token or a passcode, so `Display`, `Debug` and the client's log omit it.
+    #[must_use]
+    pub fn server_text(&self) -> Option<&str> {
+        if let Self::Io(error) = self { withheld_text(error) } else { None }
+    }
+}
+
+impl Failure {
+    /// Returns the text with which the server refused or closed a WebSocket, like
+    /// [`ConnectError::server_text`].
+    #[must_use]
+    pub fn server_text(&self) -> Option<&str> {
+        match self {
+            Self::Connect { error, .. } => error.server_text(),
+            Self::Session { io, .. } => withheld_text(io.as_ref()?),
+        }
+    }
+}
+
 /// `Debug` is written for people to read, because `main` prints this form when it returns the
 /// error.
 impl fmt::Debug for ConnectError {
@@ -360,28 +385,64 @@ pub(crate) fn refusal(
     if line.is_empty() || line == message { Ok(()) } else { write!(f, ": {line:?}") }
 }
 
-/// Prefixes an error with context. The kind is kept, and the original error becomes the source.
-pub(crate) fn explain(context: impl fmt::Display, source: io::Error) -> io::Error {
-    io::Error::new(source.kind(), Explained { context: context.to_string(), source })
+/// Prefixes an error with context, and keeps its kind.
+pub(crate) fn explain(context: impl fmt::Display, cause: io::Error) -> io::Error {
+    io::Error::new(cause.kind(), Explained { context: context.to_string(), cause })
 }
 
 #[derive(Debug)]
 struct Explained {
     context: String,
-    source: io::Error,
+    cause: io::Error,
 }
 
 impl fmt::Display for Explained {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.context, self.source)
+        write!(f, "{}: {}", self.context, self.cause)
     }
 }
 
 impl core::error::Error for Explained {
     fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        Some(&self.source)
+        Some(&self.cause)
     }
 }
+
+/// Creates an error that prints `message`, and keeps `server_text` for [`ConnectError::server_text`].
+#[cfg(feature = "websocket")]
+pub(crate) fn withhold(kind: io::ErrorKind, message: String, server_text: String) -> io::Error {
+    if server_text.is_empty() {
+        return io::Error::new(kind, message);
+    }
+    io::Error::new(kind, Withheld { message, server_text })
+}
+
+fn withheld_text(error: &io::Error) -> Option<&str> {
+    let inner = error.get_ref()?;
+    match inner.downcast_ref::<Explained>() {
+        Some(explained) => withheld_text(&explained.cause),
+        None => Some(&inner.downcast_ref::<Withheld>()?.server_text),
+    }
+}
+
+struct Withheld {
+    message: String,
+    server_text: String,
+}
+
+impl fmt::Debug for Withheld {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Withheld").field("message", &self.message).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Display for Withheld {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (see `server_text`)", self.message)
+    }
+}
+
+impl core::error::Error for Withheld {}
 
 impl core::error::Error for ConnectError {
     fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {

@@ -21,8 +21,7 @@ impl Config {
     ///
     /// `Sec-WebSocket-Protocol` replaces the client's offer of `v12.stomp, v11.stomp, v10.stomp`, so list
     /// all subprotocols in one value, separated by commas. The server may select any of them. Unless it
-    /// selects a STOMP version, CONNECT negotiates the version. Errors do not show a subprotocol of
-    /// yours that looks like a token: at least 8 bytes, with a digit or a capital letter after the first.
+    /// selects a STOMP version, CONNECT negotiates the version.
     pub fn websocket_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.websocket.headers.push((name.into(), value.into()));
         self
@@ -65,29 +64,9 @@ impl Config {
     /// # Ok::<(), stomp_tokio::AddressError>(())
     /// ```
     ///
-    /// # Tokens in errors
-    ///
-    /// The client does not log the values. A server can repeat a token of the WebSocket request in an
-    /// HTTP refusal, a redirect or a Close message. Errors then show `<redacted>` in its place. These
-    /// count as tokens:
-    ///
-    /// | source | recognized by |
-    /// |---|---|
-    /// | a value from this function | any 8 bytes of it, or all of a shorter one, also percent-encoded; a value of up to 3 bytes, such as `en`, only where no letter or digit touches it |
-    /// | a value in the URL's query or in a header, if it has at least 8 bytes and a digit or capital letter after the first | its start |
-    /// | in the body of an HTTP refusal, also any word of at least 8 bytes from the query or a header's value | its first 8 bytes |
-    ///
-    /// In a text that repeats a token, the client replaces that word. There, and in an HTTP body without
-    /// a `Content-Type`, it also replaces each word that has a backslash or an HTML entity, shares 4 bytes
-    /// in a row with another value, or has all of a shorter one. Those values are:
-    ///
-    /// * the ones in the query and the headers, and a segment of the path that looks like a token;
-    /// * the password of `Basic` authentication, and its user if that looks like a token or has no password;
-    /// * for a Close message, the login, the passcode and the headers that you add to CONNECT.
-    ///
-    /// If the rest still repeats a token, the client hides the whole text. It does not recognize what else
-    /// a server derives from a token, such as the claims of a JWT. A STOMP ERROR frame is reported as the
-    /// server sent it.
+    /// The client does not log the values. A server can repeat them when it refuses or closes the WebSocket,
+    /// so errors omit [its text](ConnectError::server_text). A STOMP ERROR frame is reported as the server
+    /// sent it.
     pub fn websocket_query_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,

@@ -220,8 +220,8 @@ async fn run_connection(
     candidates: &mut Candidates,
 ) -> Result<Progress, ConnectError> {
     let open = timeout(config.connect_timeout, async {
-        let (session, connect_headers) = config.session(address).await?;
-        let transport = connect::open(address, candidates, config, &connect_headers).await?;
+        let session = config.session(address).await?;
+        let transport = connect::open(address, candidates, config).await?;
         Ok((session.subprotocol(transport.subprotocol()), transport))
     });
     let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;

@@ -301,7 +301,7 @@ impl<W, M> fmt::Debug for WebSocket<W, M> {
 #[cfg(feature = "websocket")]
 #[derive(Debug)]
 pub(crate) struct AbnormalClose {
-    code: u16,
+    pub(crate) code: u16,
     pub(crate) reason: String,
 }
 

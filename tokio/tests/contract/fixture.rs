@@ -162,7 +162,7 @@ impl Fixture {
         let State { sessions, last_error, .. } = client.state();
         // The relay's Close can overtake the receipt of DISCONNECT.
         let lacks_receipt =
-            last_error.is_some_and(|error| error.to_string().ends_with("closed with 1002 \"\""));
+            last_error.is_some_and(|error| error.to_string().ends_with("closed with 1002"));
         if self.server == Server::Relay && sessions == 1 && lacks_receipt {
             return Ok(());
         }

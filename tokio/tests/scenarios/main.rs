@@ -17,7 +17,6 @@ mod outages;
 mod peer;
 mod profiles;
 mod recovery;
-mod redaction;
 mod relay;
 mod requests;
 mod resending;

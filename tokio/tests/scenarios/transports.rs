@@ -95,7 +95,7 @@ async fn a_handshake_that_fails_names_its_cause() {
         ("ws://a/?token=hush", "HTTP/1.1 401 No\r\n\r\n", "HTTP 401 Unauthorized"),
         ("ws://a", "HTTP/1.1 200 OK\r\n\r\n", "append /websocket"),
         ("ws://a", "HTTP/1.1 400 Bad Request\r\n\r\n", "append /websocket"),
-        ("ws://a", "HTTP/1.1 302 Found\r\nLocation: /login?token=hush\r\n\r\n", "to \"/login\""),
+        ("ws://a", "HTTP/1.1 302 Found\r\nLocation: /login?token=hush\r\n\r\n", "HTTP 302 Found"),
         ("stomp+ssl://a", "ERROR\n\n\0", "a:61614: no TLS at this port"),
         ("ws://a", wrong_key, "does not fit"),
         ("ws://a", &endless, "max_connect_head_len"),

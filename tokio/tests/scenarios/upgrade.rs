@@ -1,6 +1,8 @@
 //! The HTTP request that opens a WebSocket, and the server's response to it.
 
+use core::error::Error;
 use core::future::{pending, ready};
+use core::iter::successors;
 use core::sync::atomic::{AtomicU32, Ordering};
 
 use futures_util::StreamExt;
@@ -95,69 +97,74 @@ async fn http_status_decides_whether_connect_retries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_upgrade_shows_the_first_line_of_plain_text_unless_it_has_a_token() {
-    let (text, long) = ("Content-Type: Text/Plain; charset=utf-8", "€".repeat(1000));
-    for (headers, body, shown) in [
-        (text, ["no such ", "tenant\r\nmore"], Some("no such tenant")),
-        (text, ["stays ", "open"], Some("stays open")),
-        (text, ["\x1b[0m\n", ""], Some("\x1b[0m")),
-        (text, [&long, ""], long.get(..600)),
-        (&format!("{text}\r\nContent-Length: 2"), ["n", "o!"], Some("no")),
-        (&format!("{text}\r\nTransfer-Encoding: chunked"), ["2\r\n", "no\r\n0\r\n"], Some("no")),
-        (text, ["", ""], None),
-        ("Content-Type: text/html", ["<html>\n", ""], None),
-        (text, ["cannot GET /ws?t=1\n", ""], Some("cannot GET <redacted>")),
-        (text, ["eyJhbGciOiJI has expired\n", ""], Some("<redacted> has expired")),
+async fn server_text_of_a_refusal_is_its_first_line_or_its_target() {
+    let long = "hush".repeat(1000);
+    for (status, headers, body, text) in [
+        (403, "Content-Type: text/plain\r\n", ["bad ", "hush\r\nmore"], Some("bad hush")),
+        (400, "", ["hush stays ", "open"], Some("hush stays open")),
+        (403, "", [&long, ""], long.get(..1024)),
+        (403, "Content-Length: 4\r\n", ["hu", "sh!"], Some("hush")),
+        (403, "Transfer-Encoding: chunked\r\n", ["4\r\n", "hush\r\n0\r\n"], Some("hush")),
+        (403, "Location: /hush\r\n", ["", ""], None),
+        (302, "Location: /login?t=hush\r\n", ["moved\n", ""], Some("/login?t=hush")),
     ] {
-        let config = Config::new("ws://broker.test/ws?t=1".parse().unwrap());
-        let config = config.websocket_header("Authorization", "Bearer eyJhbGciOiJIUzI1");
-        let (config, mut peer) = Peer::attach(config);
-        let head = format!("HTTP/1.1 403 Forbidden\r\n{headers}\r\n\r\n");
+        let (config, mut peer) = Peer::attach(plain());
+        let head = format!("HTTP/1.1 {status} hush\r\n{headers}\r\n");
         let pieces = [&head, body[0], body[1]];
         let (result, _) =
             tokio::join!(within_a_second(config.connect()), answer_upgrade(&mut peer, &pieces));
-        let error = result.unwrap_err().to_string();
-        let suffix = shown.map(|line| format!(": {line:?}")).unwrap_or_default();
-        assert!(error.ends_with(&format!("HTTP 403 Forbidden{suffix}")), "{error}");
+        let error = result.unwrap_err();
+        assert_eq!(error.server_text(), text, "{head}");
+        assert_eq!(error.to_string().contains("`server_text`"), text.is_some(), "{error}");
+        assert_hides_the_token(&error, &format!("HTTP {status}"));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn body_without_a_type_is_shown_only_for_status_400_and_if_it_looks_like_text() {
-    let spring = r#"Can "Upgrade" only to "WebSocket"."#;
-    let long = "€".repeat(1000);
-    for (status, headers, body, shown) in [
-        (400, "", spring.as_bytes(), Some(spring)),
-        (400, "Transfer-Encoding: chunked\r\n", b"2\r\nno\r\n0\r\n", Some("no")),
-        (400, "", b"a < b\r\n\xff", Some("a < b")),
-        (400, "", long.as_bytes(), long.get(..600)),
-        (400, "", b"bad token hush/1", Some("bad token <redacted>")),
-        (400, "", b"", None),
-        (400, "", b" <html>", None),
-        (400, "", b"\x1b[0m", None),
-        (400, "", b"caf\xe9", None),
-        (400, "Content-Type: application/json\r\n", b"{}", None),
-        (400, "Content-Type: é\r\n", b"no", None),
-        (200, "", b"no", None),
-        (401, "", b"no", None),
-    ] {
-        let (config, mut peer) = Peer::attach(with_query("ws://a", &[("t", "hush/1")]));
-        let head = format!("HTTP/1.1 {status} No\r\n{headers}\r\n");
-        let pieces = [head.as_bytes(), body];
-        let (result, _) =
-            tokio::join!(within_a_second(config.connect()), answer_upgrade(&mut peer, &pieces));
-        let error = result.unwrap_err().to_string();
-        match shown {
-            Some(line) => assert!(error.contains(&format!("Request: {line:?}; ")), "{error}"),
-            None => assert!(error.contains("HTTP") && !error.contains('"'), "{error}"),
-        }
+async fn server_text_has_an_unknown_subprotocol() {
+    let (config, mut peer) = Peer::attach(plain().websocket_header(PROTOCOL, "stomp, hush"));
+    let serve = async { accept_websocket(peer.stream().await, Some("stomp, hush")).await };
+    let error = tokio::join!(config.connect(), serve).0.unwrap_err();
+    assert_eq!(error.server_text(), Some("stomp, hush"));
+    assert_hides_the_token(&error, "subprotocol");
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_text_has_the_reason_of_a_close_before_and_after_connected() {
+    let close = || Some(CloseFrame { code: 1008.into(), reason: "hush expired".into() });
+    let (config, mut peer) = Peer::attach(plain());
+    let (result, ()) = tokio::join!(config.connect(), async {
+        let mut socket = accept_async(peer.stream().await).await.unwrap();
+        socket.next().await.unwrap().unwrap();
+        socket.close(close()).await.unwrap();
+    });
+    let error = result.unwrap_err();
+    assert_eq!(error.server_text(), Some("hush expired"));
+    assert_hides_the_token(&error, "closed with 1008");
+
+    let (client, mut socket) = start(plain(), "").await;
+    socket.close(close()).await.unwrap();
+    let state = client.watch().wait_for(|state| !state.is_connected()).await.unwrap().clone();
+    let failure = state.last_error.unwrap();
+    assert_eq!(failure.server_text(), Some("hush expired"));
+    assert_hides_the_token(&failure, "closed with 1008");
+}
+
+/// Asserts that an error names its cause, and that no way of printing it shows the token `hush`.
+fn assert_hides_the_token(error: &dyn Error, cause: &str) {
+    assert!(error.to_string().contains(cause), "{error}");
+    for error in successors(Some(error), |&error| error.source()) {
+        assert!(!format!("{error} {error:?}").contains("hush"), "{error:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn hint_names_the_usual_causes_of_status_200_and_400() {
     for (status, has_hint) in [(200, true), (400, true), (404, false)] {
-        let error = error_after(plain(), &format!("HTTP/1.1 {status} No\r\n\r\n")).await;
+        let (config, mut peer) = Peer::attach(plain());
+        let pieces = [format!("HTTP/1.1 {status} No\r\n\r\n")];
+        let (result, _) = tokio::join!(config.connect(), answer_upgrade(&mut peer, &pieces));
+        let error = result.unwrap_err().to_string();
         for cause in ["wss://", "proxy drops the Upgrade header", "SockJS"] {
             assert_eq!(error.contains(cause), has_hint, "{error}");
         }
@@ -203,7 +210,8 @@ async fn tokens_of_the_request_are_in_no_log_and_not_in_debug() {
     assert!(!format!("{config:?}").contains("hush"));
     let (config, mut peer) = Peer::attach(config);
     let client = config.connect_in_background();
-    answer_upgrade(&mut peer, &["HTTP/1.1 401 No\r\n\r\n"]).await;
+    answer_upgrade(&mut peer, &["HTTP/1.1 401 No\r\n\r\nbad hush\n"]).await;
+    assert_eq!(client.state().last_error.unwrap().server_text(), Some("bad hush"));
     let _session = accept_websocket(peer.stream().await, Some("hush")).await.unwrap();
     sleep(secs(1)).await;
     assert!(client.state().is_connected());
@@ -215,7 +223,7 @@ async fn tokens_of_the_request_are_in_no_log_and_not_in_debug() {
     assert!(!log.contains("hush"), "{log}");
 }
 
-pub(crate) fn with_query(url: &str, parameters: &[(&str, &str)]) -> Config {
+fn with_query(url: &str, parameters: &[(&str, &str)]) -> Config {
     let parameters: Vec<_> =
         parameters.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
     Config::new(url.parse().unwrap()).websocket_query_from(move || ready(Ok(parameters.clone())))
@@ -277,123 +285,6 @@ async fn query_function_that_fails_or_hangs_fails_the_attempt_before_it_connects
     assert_eq!(start.elapsed(), secs(3));
 }
 
-/// Returns the error that `connect` returns after this HTTP response.
-pub(crate) async fn error_after(config: Config, response: &str) -> String {
-    let (config, mut peer) = Peer::attach(config);
-    let pieces = [response];
-    let (result, _) = tokio::join!(config.connect(), answer_upgrade(&mut peer, &pieces));
-    result.unwrap_err().to_string()
-}
-
-pub(crate) fn unauthorized(body: &str) -> String {
-    format!("HTTP/1.1 401 No\r\nContent-Type: text/plain\r\n\r\n{body}\n")
-}
-
-#[tokio::test(start_paused = true)]
-async fn refusal_is_shown_unless_it_repeats_a_parameter_in_any_encoding() {
-    for (value, body, shown) in [
-        ("k+/ =é", "no such tenant", "no such tenant"),
-        ("", "no such tenant", "no such tenant"),
-        (" \n", "no such tenant", "no such tenant"),
-        ("k+/ =é", "bad k+/ =é", "<redacted>"),
-        ("k+/ =é", "bad k%2B%2F%20%3D%C3%A9", "bad <redacted>"),
-        ("k+/ =é", "bad k%2b/+%3d%c3%a9", "bad <redacted>"),
-        ("k+/ =é", "bad k%252B%252F%2520%253D%25C3%25A9", "bad <redacted>"),
-        ("k+/ =é", "bad k / =é", "<redacted>"),
-        ("k%41", "bad k%41", "bad <redacted>"),
-        ("k1", "bad k1", "bad <redacted>"),
-        ("k1", "bad k2", "bad k2"),
-        ("k1\nk2", "bad k1\nk2", "bad <redacted>"),
-        ("ab/cd/0123456789", r#"{"bad":"ab\/cd\/0123456789"}"#, "<redacted>"),
-        ("ab/cd/0123456789", "bad ab/cd/01...", "bad <redacted>"),
-    ] {
-        let config = with_query("ws://a/ws?t=old", &[("t", value)]);
-        let error = error_after(config, &unauthorized(body)).await;
-        assert!(
-            error.ends_with(&format!("HTTP 401 Unauthorized: {shown:?}")),
-            "{value:?}: {error}"
-        );
-    }
-    let fixed = Config::new("ws://a/ws?t=ab%2Fcd%2F0123".parse().unwrap());
-    let error = error_after(fixed, &unauthorized("bad ab/cd/0123")).await;
-    assert!(error.ends_with(r#"Unauthorized: "bad <redacted>""#), "{error}");
-    let link = Config::new("ws://a/ws?back=https%3A%2F%2Fapp.test".parse().unwrap());
-    assert!(error_after(link, &unauthorized("see https://id.test")).await.contains("id.test"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn each_refusal_is_checked_against_the_token_of_its_own_attempt() {
-    let count = AtomicU32::new(0);
-    let (config, mut peer) = Peer::attach(plain().websocket_query_from(move || {
-        ready(Ok(vec![("t".to_owned(), format!("hush/{}", count.fetch_add(1, Ordering::Relaxed)))]))
-    }));
-    let client = config.connect_in_background();
-    for attempt in 0..3 {
-        answer_upgrade(&mut peer, &[&unauthorized(&format!("hush/{attempt} has expired"))]).await;
-        let error = client.state().last_error.unwrap().to_string();
-        assert!(error.ends_with(r#"401 Unauthorized: "<redacted> has expired""#), "{error}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn redirect_is_shown_unless_its_path_repeats_a_parameter() {
-    for (location, shown) in [
-        ("https://app.test/login?t=hush%2F1", "https://app.test/login"),
-        ("https://app.test/login/hush%2F1", "<redacted>"),
-    ] {
-        let config = with_query("ws://a", &[("t", "hush/1")]);
-        let config = config.websocket_header("Origin", "https://app.test");
-        let response = format!("HTTP/1.1 302 Found\r\nLocation: {location}\r\n\r\n");
-        let error = error_after(config, &response).await;
-        assert!(error.ends_with(&format!("redirects to {shown:?}")), "{error}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn close_reason_is_shown_unless_it_repeats_a_token() {
-    for (reason, redacted) in [
-        ("expired", None),
-        ("hush/1 expired", Some("<redacted> expired")),
-        ("eyJhbGciOi", Some("<redacted>")),
-        ("bad ab/cd/01...", Some("bad <redacted>")),
-        ("bad ab%2Fcd%2F0123", Some("bad <redacted>")),
-        ("bad dXNlcjpw", Some("bad <redacted>")),
-        ("bad live_key_4711", Some("bad <redacted>")),
-        // The request has these words too, but they are not tokens.
-        ("access_token expired", None),
-        ("JSESSIONID expired", None),
-        ("live_key_ is a prefix", None),
-        ("production is down", None),
-        ("origin https://app.test is not allowed", None),
-        ("v12.stomp is required", None),
-        ("JSESSIONID and Basic dXNlcjpw fail", Some("JSESSIONID and Basic <redacted> fail")),
-    ] {
-        let url = "ws://a?access_token=ab%2Fcd%2F0123&tenant=production";
-        let config = with_query(url, &[("t", "hush/1")])
-            .websocket_header("Cookie", "k=eyJhbGciOi; JSESSIONID=1")
-            .websocket_header("Authorization", "Basic dXNlcjpwdw==")
-            .websocket_header("X-Key", "live_key_4711")
-            .websocket_header("Origin", "https://app.test")
-            .websocket_header(PROTOCOL, "v12.stomp");
-        let error = error_after_close(config, reason).await;
-        let shown = redacted.unwrap_or(reason);
-        assert!(error.to_string().ends_with(&format!("closed with 1008 {shown:?}")), "{error}");
-        assert_eq!(format!("{error:?}").contains(reason), redacted.is_none());
-    }
-}
-
-/// Returns the error that `connect` returns if the server answers CONNECT with a Close message.
-pub(crate) async fn error_after_close(config: Config, reason: &str) -> ConnectError {
-    let (config, mut peer) = Peer::attach(config);
-    let (result, ()) = tokio::join!(config.connect(), async {
-        let mut socket = accept_async(peer.stream().await).await.unwrap();
-        socket.next().await.unwrap().unwrap();
-        let close = CloseFrame { code: 1008.into(), reason: reason.into() };
-        socket.close(Some(close)).await.unwrap();
-    });
-    result.unwrap_err()
-}
-
 /// Returns the versions that CONNECT offers after the server has selected `subprotocol`, or the error.
 async fn versions_after(config: Config, subprotocol: Option<&str>) -> Result<String, String> {
     let (config, mut peer) = Peer::attach(config);
@@ -442,22 +333,6 @@ async fn only_the_last_offer_of_subprotocols_counts() {
         for (selected, is_accepted) in [("new", true), ("old", false), ("other", false)] {
             let result = versions_after(config.clone(), Some(selected)).await;
             assert_eq!(result.is_ok(), is_accepted, "{selected}");
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn errors_do_not_repeat_a_token_that_was_offered_as_a_subprotocol() {
-    let offer = "stomp, chat, Bearer, key.hush0123";
-    let config = plain().websocket_header(PROTOCOL, offer);
-    for (text, is_shown) in
-        [(offer, false), ("hush0123", false), ("not-stomp", true), ("no Bearer for chat", true)]
-    {
-        let selected = versions_after(config.clone(), Some(text)).await.unwrap_err();
-        let refused = error_after(config.clone(), &unauthorized(text)).await;
-        for error in [selected, refused] {
-            assert_eq!(error.contains(text), is_shown, "{error}");
-            assert!(!error.contains("hush"), "{error}");
         }
     }
 }

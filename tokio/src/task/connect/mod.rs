@@ -4,8 +4,6 @@
 mod query;
 #[cfg_attr(not(any(target_os = "linux", target_os = "android")), path = "quick_ack/unsupported.rs")]
 mod quick_ack;
-#[cfg(feature = "websocket")]
-mod secrets;
 mod tcp;
 mod ticker;
 #[cfg(feature = "tls-no-provider")]
@@ -49,16 +47,10 @@ enum Framing {
     WebSocket(Box<websocket::MonitoredWebSocket>),
 }
 
-/// Opens a connection. `connect_headers` are the headers of CONNECT that may be secret.
-#[cfg_attr(
-    not(feature = "websocket"),
-    expect(unused_variables, reason = "only a WebSocket has a Close message to redact")
-)]
 pub(super) async fn open(
     address: &Address,
     candidates: &mut Candidates,
     config: &Config,
-    connect_headers: &[(String, String)],
 ) -> Result<Connection, ConnectError> {
     let unreachable = |error| ConnectError::Io(explain(address, error));
     let quick_ack = QuickAck::default();
@@ -68,16 +60,11 @@ pub(super) async fn open(
         let headers = config.websocket.headers().await?;
         let parameters = config.websocket.parameters().await?;
         let url = query::with_parameters(url, &parameters);
-        let mut secrets = secrets::Secrets::new(&url, &headers, &parameters);
         let mut socket =
             open_socket(address, candidates, config, &quick_ack).await.map_err(unreachable)?;
-        let (subprotocol, unread) = upgrade::upgrade(&mut socket, &url, &headers, &secrets, config)
-            .await
-            .map_err(unreachable)?;
-        // Unlike an HTTP refusal, a Close message can repeat what CONNECT had.
-        secrets.add_header_values(connect_headers);
-        let socket =
-            Box::new(websocket::MonitoredWebSocket::new(socket, unread, secrets, config).await);
+        let (subprotocol, unread) =
+            upgrade::upgrade(&mut socket, &url, &headers, config).await.map_err(unreachable)?;
+        let socket = Box::new(websocket::MonitoredWebSocket::new(socket, unread, config).await);
         return Ok(Connection::new(Framing::WebSocket(socket), subprotocol, quick_ack));
     }
     let socket = open_socket(address, candidates, config, &quick_ack).await.map_err(unreachable)?;
@@ -111,8 +98,8 @@ impl Connection {
         self.subprotocol
     }
 
-    /// Returns the reason that the server gave, if it has closed a WebSocket normally. The text is
-    /// not redacted.
+    /// Returns the reason that the server gave, if it has closed a WebSocket normally. It can repeat a
+    /// token, so it must not be logged.
     pub(super) fn close_reason(&self) -> Option<&str> {
         match &self.framing {
             Framing::Bytes(_) => None,

@@ -24,7 +24,7 @@ pub(super) fn with_parameters(url: &str, parameters: &[(String, String)]) -> Str
     format!("{base}?{}", pairs.join("&"))
 }
 
-pub(super) fn encode(text: &str) -> String {
+fn encode(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 

@@ -15,9 +15,9 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{self, Message};
 
-use super::secrets::Secrets;
 use super::ticker::Ticker;
 use crate::config::{AsyncSocket, Config};
+use crate::error::withhold;
 use crate::profile::Peer;
 use crate::transport::websocket::AbnormalClose;
 use crate::transport::{Received, Transport, WebSocket};
@@ -39,7 +39,6 @@ pub(super) struct MonitoredWebSocket {
     /// Paces the pings, or the heart-beats that replace them.
     ticker: Ticker,
     ping: Ping,
-    secrets: Secrets,
 }
 
 #[derive(PartialEq, Eq)]
@@ -54,7 +53,6 @@ impl MonitoredWebSocket {
     pub(super) async fn new(
         socket: Box<dyn AsyncSocket>,
         unread: Vec<u8>,
-        secrets: Secrets,
         config: &Config,
     ) -> Self {
         // A WebSocket message must have space for a frame, its NUL and a line ending.
@@ -77,7 +75,6 @@ impl MonitoredWebSocket {
             pong_deadline: None,
             ticker: Ticker::default(),
             ping: Ping::Idle,
-            secrets,
         };
         this.inner.set_binary(config.websocket.is_binary);
         this.limit_messages(&config.peer);
@@ -128,15 +125,6 @@ impl MonitoredWebSocket {
         }
     }
 
-    /// Some servers accept the handshake, and then name the token that they refuse in a Close message.
-    fn redact(&self, mut error: io::Error) -> io::Error {
-        if let Some(close) = error.get_mut().and_then(|inner| inner.downcast_mut::<AbnormalClose>())
-        {
-            close.reason = self.secrets.redact(&close.reason, Secrets::repeats_token);
-        }
-        error
-    }
-
     fn poll_ping(&mut self, cx: &mut Context<'_>) -> Poll<tungstenite::Result<()>> {
         let mut sink = Pin::new(self.inner.get_mut());
         if self.ping == Ping::Due {
@@ -154,7 +142,7 @@ impl Transport for MonitoredWebSocket {
         cx: &mut Context<'_>,
         inbox: &mut BytesMut,
     ) -> Poll<io::Result<Received>> {
-        let read = self.inner.poll_read(cx, inbox).map_err(|error| self.redact(error));
+        let read = self.inner.poll_read(cx, inbox).map_err(withhold_close_reason);
         let socket = self.inner.get_mut().get_mut();
         let has_read = mem::take(&mut socket.has_read);
         let has_unblocked = mem::take(&mut socket.has_unblocked);
@@ -185,6 +173,17 @@ impl Transport for MonitoredWebSocket {
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.inner.poll_close(cx))?;
         Pin::new(self.inner.get_mut().get_mut()).poll_shutdown(cx)
+    }
+}
+
+/// Some servers accept the handshake, and then name the token that they refuse in a Close message.
+fn withhold_close_reason(error: io::Error) -> io::Error {
+    let kind = error.kind();
+    match error.downcast() {
+        Ok(AbnormalClose { code, reason }) => {
+            withhold(kind, format!("WebSocket was closed with {code}"), reason)
+        }
+        Err(error) => error,
     }
 }
 
