@@ -240,14 +240,7 @@ impl fmt::Display for AddressError {
     }
 }
 
-impl core::error::Error for AddressError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::Url(error) => Some(error),
-            _ => None,
-        }
-    }
-}
+impl core::error::Error for AddressError {}
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,6 @@
 //! The error types of the client.
+//!
+//! `Display` prints the cause, so `source` does not return it. Otherwise a report would show it twice.
 
 use core::fmt;
 use std::io;
@@ -6,9 +8,13 @@ use std::sync::Arc;
 
 use stomp_proto::{CloseReason, Frame, RequestError, UsageError};
 
+use crate::address::AddressError;
+
 /// The error returned when a connection attempt fails.
 #[non_exhaustive]
 pub enum ConnectError {
+    /// The URL passed to [`Client::connect`](crate::Client::connect) is invalid.
+    Address(AddressError),
     /// The broker is unreachable, or the TLS or WebSocket handshake failed. The message includes the
     /// address.
     Io(io::Error),
@@ -133,28 +139,25 @@ pub enum Error {
     Rejected {
         /// The `message` header of the ERROR frame or, without one, the first line of its body.
         message: String,
+        /// The body of the ERROR frame.
+        explanation: String,
     },
     /// The connection was lost, and with it the message or transaction that the request refers to.
     ///
     /// `subscribe` also returns it if RabbitMQ [keeps closing the WebSocket](crate::guide::pitfalls#a-websocket-closes-without-an-error)
     /// instead of answering.
-    ///
-    /// These calls can also return it while the client is connected:
-    ///
-    /// * [`unsubscribe`](crate::Subscription::unsubscribe), if the subscription has already ended, for
-    ///   example after [`drain`](crate::Subscription::drain) in `auto` mode or a refused resubscription.
-    /// * [`Transaction::ack`](crate::Transaction::ack), if another client received the message.
     ConnectionLost,
     /// The receipt or reply did not arrive within the call's timeout.
-    ///
-    /// [`SendError::Expired`] is also converted to this variant. In that case the message was not sent.
     TimedOut,
+    /// The message was not sent, because it [expired](crate::Send::expires). This is the conversion of
+    /// [`SendError::Expired`].
+    Expired,
     /// The request was not sent, because it is invalid or exceeds a limit of the client.
     Refused(RequestError),
     /// The client disconnected or gave up reconnecting.
     Closed,
-    /// The acknowledgement was not sent, because it cannot take effect: the message's subscription has ended,
-    /// or the message was already settled in another way.
+    /// The acknowledgement or UNSUBSCRIBE was not sent, because it cannot take effect: the subscription has
+    /// ended, the message was already settled in another way, or another client received it.
     ///
     /// [`Message::ack`](crate::Message::ack) also returns it while an open transaction has the message's
     /// ACK or NACK. [Abort that transaction](crate::guide#acknowledging-in-a-transaction) first.
@@ -204,7 +207,7 @@ impl From<UsageError> for CallError {
 
 impl From<CallError> for SendError {
     fn from(error: CallError) -> Self {
-        debug_assert!(error != CallError::Stale, "only an acknowledgement can be stale");
+        debug_assert!(error != CallError::Stale, "a message to send cannot be stale");
         match error {
             CallError::Rejected { message, explanation } => Self::Rejected { message, explanation },
             CallError::Lost { received } => Self::Unknown { received },
@@ -229,9 +232,10 @@ impl From<CallError> for Error {
 impl From<SendError> for Error {
     fn from(error: SendError) -> Self {
         match error {
-            SendError::Rejected { message, .. } => Self::Rejected { message },
+            SendError::Rejected { message, explanation } => Self::Rejected { message, explanation },
             SendError::Unknown { .. } => Self::ConnectionLost,
-            SendError::TimedOut | SendError::Expired => Self::TimedOut,
+            SendError::TimedOut => Self::TimedOut,
+            SendError::Expired => Self::Expired,
             SendError::Refused(error) => Self::Refused(error),
             SendError::Closed => Self::Closed,
         }
@@ -268,6 +272,7 @@ impl Failure {
 impl fmt::Debug for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Address(error) => write!(f, "Address({error})"),
             Self::Io(error) => write!(f, "Io({:?}, {error})", error.kind()),
             Self::TimedOut => f.write_str("TimedOut"),
             // The ERROR is not shown in full, because its body can quote CONNECT with the passcode
@@ -283,6 +288,7 @@ impl fmt::Debug for ConnectError {
 impl fmt::Display for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Address(error) => error.fmt(f),
             Self::Io(error) => write!(f, "cannot reach the broker: {error}"),
             Self::TimedOut => f.write_str("broker did not answer in time (`connect_timeout`)"),
             Self::Refused(reason) => write!(f, "STOMP handshake failed: {reason}"),
@@ -316,11 +322,12 @@ impl fmt::Display for SendError {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Rejected { message } => {
-                write!(f, "broker refused the request: {message:?} (see `State::last_error`)")
-            }
+            Self::Rejected { message, explanation } => refusal(f, "request", message, explanation),
             Self::ConnectionLost => f.write_str("connection lost"),
-            Self::Stale => f.write_str("message is already settled, or its subscription has ended"),
+            Self::Expired => SendError::Expired.fmt(f),
+            Self::Stale => f.write_str(
+                "subscription has ended, or the message is already settled or belongs to another client",
+            ),
             Self::TimedOut => f.write_str(
                 "request was not answered in time (`receipt_timeout` or `Request::timeout`)",
             ),
@@ -404,8 +411,19 @@ impl fmt::Display for Explained {
 
 impl core::error::Error for Explained {
     fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        Some(&self.cause)
+        unprinted_source(&self.cause)
     }
+}
+
+/// Returns the first cause that the `Display` of `error` leaves out.
+fn unprinted_source(error: &io::Error) -> Option<&(dyn core::error::Error + 'static)> {
+    let inner = error.get_ref()?;
+    // tungstenite prints its causes and also returns them.
+    #[cfg(feature = "websocket")]
+    if inner.is::<tokio_tungstenite::tungstenite::Error>() {
+        return None;
+    }
+    inner.source()
 }
 
 /// Creates an error that prints `message`, and keeps `server_text` for [`ConnectError::server_text`].
@@ -446,35 +464,21 @@ impl core::error::Error for Withheld {}
 
 impl core::error::Error for ConnectError {
     fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::Io(error) => Some(error),
-            Self::Refused(reason) => Some(reason),
-            Self::Config(error) => Some(error),
-            Self::TimedOut | Self::Credentials(_) | Self::Disconnected => None,
-        }
+        if let Self::Io(error) = self { unprinted_source(error) } else { None }
     }
 }
 
 impl core::error::Error for Failure {
     fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
         match self {
-            Self::Connect { error, .. } => Some(&**error),
-            Self::Session { io: Some(io), .. } => Some(&**io),
-            Self::Session { reason, .. } => Some(reason),
+            Self::Connect { error, .. } => error.source(),
+            Self::Session { io, .. } => unprinted_source(io.as_ref()?),
         }
     }
 }
 
-impl core::error::Error for SendError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        if let Self::Refused(error) = self { Some(error) } else { None }
-    }
-}
+impl core::error::Error for SendError {}
 
-impl core::error::Error for Error {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        if let Self::Refused(error) = self { Some(error) } else { None }
-    }
-}
+impl core::error::Error for Error {}
 
 impl core::error::Error for EndReason {}

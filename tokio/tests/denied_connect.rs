@@ -12,7 +12,6 @@ mod refused_login;
 use core::cell::Cell;
 use core::error::Error;
 use core::ffi::{c_char, c_int, c_void};
-use core::iter::successors;
 use std::io::{self, ErrorKind};
 use std::os::fd::RawFd;
 
@@ -38,8 +37,7 @@ async fn only_eperm_changes_its_kind_and_the_cause_stays() {
             assert_eq!(error.kind(), kind, "{scheme}");
             let text = io::Error::from_raw_os_error(code).to_string();
             assert!(error.to_string().ends_with(&text), "{error}");
-            let cause = successors(error.source(), |&cause| cause.source()).last().unwrap();
-            assert_eq!(cause.downcast_ref::<io::Error>().unwrap().raw_os_error(), Some(code));
+            assert!(error.source().is_none(), "{error}");
         }
     }
 }

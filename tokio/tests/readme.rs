@@ -35,7 +35,9 @@ use std::sync::Arc;
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
 use stomp_test::peer::ClosedPort;
-use stomp_tokio::{Backoff, Client, Config, ConnectionEvent, Profile, SendError, testing};
+use stomp_tokio::{
+    Backoff, Client, Config, ConnectError, ConnectionEvent, Profile, SendError, testing,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional, duplex};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
@@ -137,7 +139,7 @@ async fn the_first_program_receives_its_greeting() {
 
 /// `anyhow::Error` converts from any error type with these bounds.
 #[tokio::test]
-async fn the_first_program_connects_with_errors_that_anyhow_accepts() {
+async fn connect_works_with_a_boxed_error_and_with_anyhow() {
     #[derive(Debug)]
     struct Any;
     impl<E: core::error::Error + Send + Sync + 'static> From<E> for Any {
@@ -145,10 +147,12 @@ async fn the_first_program_connects_with_errors_that_anyhow_accepts() {
             Self
         }
     }
-    async fn connect(url: &str) -> Result<Client, Any> {
-        Ok(Config::new(url.parse()?).connect().await?)
+    async fn connect<E: From<ConnectError>>(url: &str) -> Result<Client, E> {
+        Ok(Client::connect(url).await?)
     }
-    assert!(connect(&local_url(start_broker().await)).await.unwrap().state().is_connected());
+    let url = local_url(start_broker().await);
+    assert!(connect::<Any>(&url).await.unwrap().state().is_connected());
+    assert!(connect::<Box<dyn core::error::Error>>(&url).await.unwrap().state().is_connected());
 }
 
 #[tokio::test]

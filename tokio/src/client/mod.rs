@@ -42,8 +42,7 @@ use crate::task::{self, Claim, Shared};
 ///
 /// ```no_run
 /// # async fn run() -> Result<(), Box<dyn std::error::Error>> {
-/// let address = "stomp://guest:guest@localhost/%2F".parse()?;
-/// let client = stomp_tokio::Config::new(address).connect().await?;
+/// let client = stomp_tokio::Client::connect("stomp://guest:guest@localhost/%2F").await?;
 /// client.send("/queue/a").body("hello").await?;
 /// client.disconnect().await;
 /// # Ok(())
@@ -118,16 +117,11 @@ impl Client {
     /// Connects to a URL such as `stomp://user:passcode@host:61613/vhost`, with the defaults of
     /// [`Config::new`].
     ///
-    /// `?` cannot convert its boxed error to `Box<dyn Error>` or `anyhow::Error`.
-    /// `Config::new(url.parse()?).connect().await?` does the same, and works with both.
-    ///
     /// # Errors
     ///
     /// Fails if the URL is invalid, or if the broker cannot be reached or refuses the login.
-    pub async fn connect(
-        url: &str,
-    ) -> Result<Self, Box<dyn core::error::Error + marker::Send + Sync>> {
-        Ok(Config::new(url.parse()?).connect().await?)
+    pub async fn connect(url: &str) -> Result<Self, ConnectError> {
+        Config::new(url.parse().map_err(ConnectError::Address)?).connect().await
     }
 
     /// Returns a builder for a message to `destination`. Await the builder to send it.

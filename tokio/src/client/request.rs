@@ -83,8 +83,12 @@ impl<'a> Request<'a> {
         let (call, _) = shared.prepare(claim.key, operation);
         let (reply, replied) = oneshot::channel();
         shared.instruct(Instruction::Request(call, reply));
-        let reply = tokio::time::timeout(timeout, replied).await.map_err(|_| Error::TimedOut)?;
-        Ok(Message::new(reply.unwrap_or(Err(Error::Closed))?, Arc::clone(shared)))
+        match tokio::time::timeout(timeout, replied).await {
+            // An unsent request expires at the same time, and the result must not depend on which is first.
+            Err(_) | Ok(Ok(Err(Error::Expired))) => Err(Error::TimedOut),
+            Ok(Ok(reply)) => Ok(Message::new(reply?, Arc::clone(shared))),
+            Ok(Err(_)) => Err(Error::Closed),
+        }
     }
 }
 

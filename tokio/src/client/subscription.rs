@@ -359,8 +359,8 @@ impl Subscription {
     ///
     /// # Errors
     ///
-    /// [`Error::ConnectionLost`] if there is no session or the subscription had already ended,
-    /// [`Error::Rejected`] or [`Error::TimedOut`]. The subscription ends in every case.
+    /// [`Error::ConnectionLost`] if there is no session, [`Error::Stale`] if the subscription had
+    /// already ended, [`Error::Rejected`] or [`Error::TimedOut`]. The subscription ends in every case.
     pub async fn unsubscribe(self) -> Result<(), Error> {
         self.unsubscribe_with(&[]).await
     }

@@ -102,7 +102,7 @@ impl Transaction {
     /// # Errors
     ///
     /// Those of [`Message::ack`]. Also [`Error::ConnectionLost`] if the transaction's session has
-    /// ended or another client received the message, and [`Error::Stale`] if another open
+    /// ended, and [`Error::Stale`] if another client received the message or another open
     /// transaction settles it.
     pub async fn ack(&self, message: &Message) -> Result<(), Error> {
         self.settle(message, Verdict::Ack, &[]).await

@@ -153,7 +153,7 @@ impl Requests<'_> {
     }
 
     fn unsubscribe(&mut self, key: Key, headers: &OwnedHeaders) -> Result<Queued, CallError> {
-        let entry = self.subscriptions.get(key).ok_or(CallError::LOST)?;
+        let entry = self.subscriptions.get(key).ok_or(CallError::Stale)?;
         let route = entry.route;
         let id = entry.id.clone();
         let has_receipt = entry.options.has_receipt;
@@ -176,7 +176,8 @@ impl Requests<'_> {
                 receipt
             }
             // Without an UNSUBSCRIBE frame, the broker would never see the caller's headers.
-            Route::None | Route::Ending if !headers.is_empty() => return Err(CallError::LOST),
+            Route::None if !headers.is_empty() => return Err(CallError::LOST),
+            Route::Ending if !headers.is_empty() => return Err(CallError::Stale),
             Route::None | Route::Ending | Route::TempQueue => return Ok(Queued::Nothing),
         };
         if let (Some(id), Some(receipt)) = (id, receipt) {

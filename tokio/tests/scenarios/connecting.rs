@@ -1,6 +1,7 @@
 //! Connection attempts, back-off, and the state and events that report them.
 
 use core::error::Error as _;
+use core::fmt;
 use core::future::ready;
 use core::sync::atomic::{AtomicU32, Ordering};
 use core::time::Duration;
@@ -11,8 +12,8 @@ use stomp_tokio::proto::HeartBeatTiming;
 use stomp_tokio::proto::client::Leniency;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{
-    Backoff, Config, ConnectError, ConnectionEvent, Credentials, HeartBeat, SendError, State,
-    Status,
+    Backoff, Client, Config, ConnectError, ConnectionEvent, Credentials, HeartBeat, SendError,
+    State, Status,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout};
@@ -72,7 +73,7 @@ async fn a_refused_login_fails_at_once_and_hides_the_passcode() {
     let answer = peer.answer("ERROR\nmessage:Bad CONNECT\n\nAccess refused\npasscode:hush\0");
     let error = tokio::join!(within_a_second(config.connect()), answer).0.unwrap_err();
     assert!(matches!(error, ConnectError::Refused(_)), "{error}");
-    assert!(error.to_string().contains("Access refused") && error.source().is_some(), "{error}");
+    assert!(error.to_string().contains("Access refused") && error.source().is_none(), "{error}");
     assert!(!format!("{error} {error:?}").contains("hush"));
 }
 
@@ -122,7 +123,7 @@ async fn connect_prefers_an_error_that_waiting_cannot_cure() {
         let (config, attempts) = with_hosts(hosts);
         let error = config.connect().await.unwrap_err();
         assert!(error.to_string().contains(cause), "{hosts}: {error}");
-        assert!(error.source().is_some(), "{hosts}: {error}");
+        assert!(error.source().is_none(), "{hosts}: {error}");
         assert_eq!(attempts.lock().unwrap().join(" "), hosts);
     }
 }
@@ -150,12 +151,40 @@ async fn last_error_is_the_latest_one_if_a_later_address_accepts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unreachable_broker_is_named_and_the_cause_is_the_source() {
+async fn an_unreachable_broker_is_named_with_the_cause() {
     let (config, _) = Peer::attach(config());
     let error = config.connect().await.unwrap_err();
     assert_eq!(error.to_string(), "cannot reach the broker: broker.test:61613: connection refused");
-    let cause: &io::Error = error.source().unwrap().downcast_ref().unwrap();
-    assert_eq!(cause.kind(), io::ErrorKind::ConnectionRefused);
+    assert!(matches!(error, ConnectError::Io(io) if io.kind() == io::ErrorKind::ConnectionRefused));
+}
+
+#[tokio::test(start_paused = true)]
+async fn source_is_the_first_cause_that_is_not_printed() {
+    #[derive(Debug)]
+    struct Proxy(io::Error);
+    impl fmt::Display for Proxy {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("proxy failed")
+        }
+    }
+    impl core::error::Error for Proxy {
+        fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
+            Some(&self.0)
+        }
+    }
+    let client = config()
+        .connector(|_| async {
+            Err::<tokio::io::Empty, _>(io::Error::other(Proxy(io::Error::other("no route"))))
+        })
+        .connect_in_background();
+    run_until_idle().await;
+    let failure = client.state().last_error.unwrap();
+    assert!(failure.to_string().ends_with("proxy failed"), "{failure}");
+    assert_eq!(failure.source().unwrap().to_string(), "no route");
+
+    let error = Client::connect("//broker").await.unwrap_err();
+    assert!(error.to_string().contains("relative URL") && error.source().is_none(), "{error}");
+    assert!(matches!(error, ConnectError::Address(error) if error.source().is_none()));
 }
 
 #[tokio::test(start_paused = true)]

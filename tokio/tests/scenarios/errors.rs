@@ -5,8 +5,8 @@ use stomp_tokio::{Config, Error, ErrorClass, Profile, Resend, SendError};
 use tokio::time::{sleep, timeout};
 
 use crate::peer::{
-    ARTEMIS, Connection, Peer, RABBITMQ, config, header, run_until_idle, secs, start, start_as,
-    within_a_second,
+    ARTEMIS, Connection, Peer, RABBITMQ, assert_pending, config, header, run_until_idle, secs,
+    start, start_as, within_a_second,
 };
 
 const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
@@ -153,7 +153,10 @@ async fn a_subscribe_that_causes_an_unrecognized_error_twice_is_rejected() {
             connection = peer.accept_as(RABBITMQ).await;
         }
     });
-    assert_eq!(result.unwrap_err(), Error::Rejected { message: "Processing error".into() });
+    assert_eq!(
+        result.unwrap_err().to_string(),
+        r#"broker refused the request: "Processing error""#
+    );
 }
 
 async fn send_answered_by(config: Config, error: &str) -> Result<(), SendError> {
@@ -183,7 +186,22 @@ async fn the_applications_classifier_precedes_the_built_in_rules() {
 async fn error_without_a_message_header_is_reported_by_its_first_line() {
     let error = send_answered_by(config(), "ERROR\n\nACL deny\r\ndetails\0").await.unwrap_err();
     assert_eq!(error.to_string(), "broker refused the message: \"ACL deny\"");
-    assert_eq!(Error::from(error), Error::Rejected { message: "ACL deny".into() });
+    let explanation = "ACL deny\r\ndetails".to_owned();
+    assert_eq!(Error::from(error), Error::Rejected { message: "ACL deny".into(), explanation });
+}
+
+#[tokio::test(start_paused = true)]
+async fn unsent_message_is_expired_but_unsent_request_times_out() {
+    let (config, _peer) = Peer::attach(config());
+    let client = config.connect_in_background();
+    let error = client.send("/a").expires(secs(1)).await.unwrap_err();
+    assert_eq!(Error::from(error), Error::Expired);
+
+    // The request is not polled until the connection task has seen it expire.
+    let mut request = client.request("/a", "").timeout(secs(2)).into_future();
+    assert_pending(&mut request).await;
+    sleep(secs(2)).await;
+    assert_eq!(request.await.unwrap_err(), Error::TimedOut);
 }
 
 const ARTEMIS_DENIES_ADDRESS: &str =
@@ -309,7 +327,10 @@ async fn error_without_receipt_id_rejects_the_only_request_or_subscribe() {
         connection.write("ERROR\nmessage:no\n\n\0").await;
     });
     assert_eq!((within_a_second(one).await, within_a_second(other).await), (UNKNOWN, UNKNOWN));
-    assert_eq!(subscribed.unwrap_err(), Error::Rejected { message: "no".to_owned() });
+    assert_eq!(
+        subscribed.unwrap_err(),
+        Error::Rejected { message: "no".to_owned(), explanation: String::new() }
+    );
 
     let mut connection = peer.accept().await;
     let (result, frame) = tokio::join!(within_a_second(client.send("/c")), connection.confirm());

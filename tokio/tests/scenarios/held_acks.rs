@@ -64,7 +64,7 @@ async fn acks_are_written_after_all_receipts_and_commit_waits_until_they_are_con
 
 #[tokio::test(start_paused = true)]
 async fn no_ack_is_written_unless_the_commit_and_its_message_are_confirmed() {
-    let rejected = Error::Rejected { message: String::new() };
+    let rejected = Error::Rejected { message: String::new(), explanation: String::new() };
     for (answers, error) in [
         (["ERROR", "RECEIPT"], rejected.clone()),
         (["RECEIPT", "ERROR"], rejected),

@@ -177,19 +177,6 @@ async fn frames_queued_after_logging_starts_are_logged_once_and_truncated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_subscribe_logs_the_explanation_of_the_server() {
-    warnings();
-    let (client, _peer, mut connection) = start(config()).await;
-    let (result, ()) = tokio::join!(client.subscribe("/queue/a").into_future(), async {
-        connection.frame().await;
-        connection.write("ERROR\nmessage:precondition_failed\n\ninequivalent arg\0").await;
-    });
-    result.unwrap_err();
-    let log = warnings();
-    assert!(["/queue/a", "inequivalent arg", "last_error"].iter().all(|part| log.contains(part)));
-}
-
-#[tokio::test(start_paused = true)]
 async fn end_of_a_session_is_a_warning_only_after_an_error() {
     warnings();
     let (_client, mut peer, connection) = start(config()).await;

@@ -1,5 +1,7 @@
 //! Requests with a reply, and temporary queues.
 
+use core::error::Error as _;
+
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{Error, SendError};
 use tokio::time::Instant;
@@ -59,7 +61,6 @@ async fn a_program_that_seeds_fastrand_does_not_get_the_reply_to_its_previous_ru
 async fn a_request_that_can_get_no_reply_fails_at_once() {
     let broker = Broker::new();
     broker.refuse("/refused");
-    let rejected = Error::Rejected { message: "access_refused".to_owned() };
     let client = broker.config().connect().await.unwrap();
     let reserved_header = within_a_second(client.request("/a", "").header("reply-to", "/b")).await;
     assert!(matches!(reserved_header, Err(Error::Refused(_))));
@@ -68,7 +69,8 @@ async fn a_request_that_can_get_no_reply_fails_at_once() {
         broker.cut();
     });
     assert_eq!(lost.unwrap_err(), Error::ConnectionLost);
-    assert_eq!(within_a_second(client.request("/refused", "")).await.unwrap_err(), rejected);
+    let rejected = within_a_second(client.request("/refused", "")).await.unwrap_err();
+    assert!(matches!(&rejected, Error::Rejected { message, .. } if message == "access_refused"));
     let client = broker.config().reply_queue("/refused").connect().await.unwrap();
     assert_eq!(within_a_second(client.request("/a", "")).await.unwrap_err(), rejected);
 }
@@ -131,6 +133,8 @@ async fn reply_is_refused_if_a_header_that_it_needs_is_malformed() {
             match (result, lost) {
                 (Err(SendError::Refused(error)), Some(name)) => {
                     assert!(error.to_string().contains(name), "{error}");
+                    assert!(SendError::Refused(error.clone()).source().is_none());
+                    assert!(Error::Refused(error).source().is_none());
                 }
                 outcome => assert_eq!(outcome, (Ok(()), None)),
             }

@@ -190,17 +190,15 @@ async fn status_follows_the_subscription_through_a_refusal() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refused_subscribe_logs_the_first_line_of_the_explanation() {
+async fn refused_subscribe_shows_the_first_line_of_the_explanation() {
     let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
     warnings();
     let (result, ()) = tokio::join!(within_a_second(client.subscribe("/queue/a")), async {
         connection.frame().await;
         connection.write("ERROR\nmessage:precondition_failed\n\ninequivalent arg\nsecret\0").await;
     });
-    assert!(result.unwrap_err().to_string().contains("last_error"));
+    let expected = r#"broker refused the request: "precondition_failed": "inequivalent arg""#;
+    assert_eq!(result.unwrap_err().to_string(), expected);
     let log = warnings();
-    for part in ["/queue/a", "inequivalent arg", "last_error"] {
-        assert!(log.contains(part), "{log}");
-    }
-    assert!(!log.contains("secret"), "{log}");
+    assert!(log.contains("inequivalent arg") && !log.contains("secret"), "{log}");
 }

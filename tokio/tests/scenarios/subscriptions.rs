@@ -76,13 +76,31 @@ async fn subscription_ends_if_the_next_session_cannot_encode_its_headers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unsubscribe_after_the_end_is_stale_while_connected() {
+    let broker = Broker::new();
+    let client = broker.config().connect().await.unwrap();
+    for headers in [&[][..], &[("durable", "true")]] {
+        let mut events = client.subscribe("/topic/a").await.unwrap();
+        events.drain();
+        assert!(events.next().await.is_none());
+        assert_eq!(events.unsubscribe_with(headers).await, Err(Error::Stale));
+    }
+
+    // The first UNSUBSCRIBE is not confirmed yet.
+    let (client, _peer, mut connection) = start(config()).await;
+    let mut events = connection.confirm_subscribe(client.subscribe("/topic/a")).await;
+    events.drain();
+    assert_eq!(events.unsubscribe_with(&[("durable", "true")]).await, Err(Error::Stale));
+}
+
+#[tokio::test(start_paused = true)]
 async fn of_several_subscribes_only_the_refused_one_fails() {
     let broker = Broker::new();
     broker.refuse("/b");
     let client = broker.config().connect().await.unwrap();
     let subscribe = |destination| within_a_second(client.subscribe(destination));
     let (a, b, c) = tokio::join!(subscribe("/a"), subscribe("/b"), subscribe("/c"));
-    assert_eq!(b.unwrap_err(), Error::Rejected { message: "access_refused".to_owned() });
+    assert!(matches!(b, Err(Error::Rejected { message, .. }) if message == "access_refused"));
     assert!(a.is_ok() && c.is_ok());
     assert_eq!(["/a", "/b", "/c"].map(|queue| broker.consumers(queue)), [1, 0, 1]);
 }

@@ -47,11 +47,11 @@ async fn commit_waits_for_every_receipt_in_any_order_and_beyond_the_limits() {
 
 #[tokio::test(start_paused = true)]
 async fn commit_fails_if_only_commit_is_confirmed() {
-    let rejected = Error::Rejected { message: "no".to_owned() };
+    let rejected = |body: &str| Error::Rejected { message: "no".into(), explanation: body.into() };
     for (frame, error) in [
-        ("ERROR\nmessage:no\n\nno exchange 'results'\0", rejected.clone()),
-        ("ERROR\nmessage:no\n\ninvalid header\0", rejected.clone()),
-        ("ERROR\nmessage:no\nreceipt-id:SEND\n\n\0", rejected),
+        ("ERROR\nmessage:no\n\nno exchange 'results'\0", rejected("no exchange 'results'")),
+        ("ERROR\nmessage:no\n\ninvalid header\0", rejected("invalid header")),
+        ("ERROR\nmessage:no\nreceipt-id:SEND\n\n\0", rejected("")),
         ("ERROR\nmessage:broker is shutting down\n\n\0", Error::ConnectionLost),
         ("", Error::TimedOut),
     ] {
@@ -165,7 +165,7 @@ async fn transaction_refuses_a_message_of_another_client() {
     let (other, _other_peer, _other_connection) = start(config()).await;
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
     let transaction = other.begin().await.unwrap().hold_acks();
-    assert_eq!(transaction.ack(&a).await, Err(Error::ConnectionLost));
+    assert_eq!(transaction.ack(&a).await, Err(Error::Stale));
 }
 
 #[tokio::test(start_paused = true)]

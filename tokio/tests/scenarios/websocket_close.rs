@@ -2,7 +2,6 @@
 
 use core::error::Error as _;
 use core::future::IntoFuture;
-use core::iter::successors;
 use std::io;
 
 use futures_util::{SinkExt, StreamExt};
@@ -68,16 +67,14 @@ async fn close_before_connect_is_retried_like_one_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn close_before_connect_keeps_the_error_of_tungstenite() {
+async fn close_before_connect_shows_the_error_of_tungstenite_once() {
     let (config, mut peer) = Peer::attach(plain());
     let (result, ()) = tokio::join!(config.connect(), async {
         end(accept_async(peer.stream().await).await.unwrap(), Ending::Close(1000, "")).await;
     });
     let error = result.unwrap_err();
     assert!(matches!(&error, ConnectError::Io(io) if io.kind() == io::ErrorKind::BrokenPipe));
-    let mut inner_errors = successors(error.source(), |error| (*error).source())
-        .filter_map(|error| error.downcast_ref::<io::Error>()?.get_ref());
-    assert!(inner_errors.any(<dyn core::error::Error + Send + Sync>::is::<tungstenite::Error>));
+    assert!(error.to_string().contains("after closing") && error.source().is_none(), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

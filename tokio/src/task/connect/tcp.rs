@@ -10,7 +10,6 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::error::explain;
 use crate::transport::ignore_reset;
 
 /// The delay before the next address is tried in parallel (RFC 8305, section 5).
@@ -71,8 +70,10 @@ impl Candidates {
 fn eperm_as_outage(error: io::Error) -> io::Error {
     const EPERM: i32 = 1;
     if cfg!(target_os = "linux") && error.raw_os_error() == Some(EPERM) {
-        // Unlike `io::Error::new` alone, `explain` keeps the system's error as a `source`.
-        return io::Error::new(io::ErrorKind::HostUnreachable, explain("host unreachable", error));
+        return io::Error::new(
+            io::ErrorKind::HostUnreachable,
+            format!("host unreachable: {error}"),
+        );
     }
     error
 }

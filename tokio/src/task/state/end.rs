@@ -11,17 +11,13 @@ use super::{ClientState, Live};
 use crate::error::{CallError, Error};
 use crate::profile::ErrorClass;
 use crate::status::SubscriptionStatus;
-use crate::task::call::{Call, Key, Operation};
+use crate::task::call::{Call, Key};
 use crate::task::frames::ProtoClient;
 use crate::task::replies::REPLY_QUEUE;
 
 /// RabbitMQ denies a SUBSCRIBE at once. A cluster without a majority ends the session in the same way,
 /// but only after 30 s, and accepts the subscription once it has recovered.
 const MAX_DENIAL_DELAY: Duration = Duration::from_secs(10);
-
-/// The target of this file's warnings. It is not the module's path, because users' filters may match
-/// the released one exactly.
-const TARGET: &str = "stomp_tokio::task::state";
 
 impl ClientState {
     /// Ends the established session. Returns whether the broker rejected one of its calls or
@@ -126,18 +122,6 @@ impl ClientState {
                     continue;
                 }
             }
-            // The caller's error has only the `message` header, which can be as vague as
-            // "precondition_failed".
-            if let Operation::Subscribe(options) = &call.operation {
-                if is_rejected && !call.is_resubscribe() {
-                    warn!(
-                        target: TARGET,
-                        destination = options.destination,
-                        %reason,
-                        "broker refused the subscription; `State::last_error` has the whole ERROR"
-                    );
-                }
-            }
             self.finish(call, Err(error));
         }
         has_rejection
@@ -147,7 +131,7 @@ impl ClientState {
     fn report_retry(&self, key: Key, reason: &CloseReason) {
         if let Some((entry, frame)) = self.subscriptions.get(key).zip(error_frame(reason)) {
             let destination = &entry.options.destination;
-            warn!(target: TARGET, destination, %reason, "cannot resubscribe; trying again later");
+            warn!(destination, %reason, "cannot resubscribe; trying again later");
             entry.messages.set_status(SubscriptionStatus::retrying(frame));
         }
     }
