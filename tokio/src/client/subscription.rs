@@ -2,7 +2,6 @@
 
 use core::fmt;
 use core::future::{Future, IntoFuture};
-use core::panic::AssertUnwindSafe;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 use std::sync::Arc;
@@ -222,7 +221,7 @@ impl<'a> Subscribe<'a> {
         mut self,
         source: impl Fn() -> Vec<(String, String)> + Send + Sync + 'static,
     ) -> Self {
-        self.options.header_source = Some(AssertUnwindSafe(Box::new(source)));
+        self.options.header_source = Some(Box::new(source));
         self
     }
 

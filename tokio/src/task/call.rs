@@ -1,6 +1,5 @@
 //! The instructions that handles send to the connection task.
 
-use core::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,10 +15,8 @@ use crate::error::{CallError, Error};
 /// Identifies a call, a subscription or a transaction. Keys count up from 1 in the order of the calls.
 pub(crate) type Key = u64;
 pub(crate) type OwnedHeaders = Vec<(String, String)>;
-/// The function given to `Subscribe::headers_from`. `AssertUnwindSafe` keeps the auto traits of
-/// `Subscribe`, and is valid because only the connection task calls the function and a panic ends
-/// that task.
-type HeaderSource = AssertUnwindSafe<Box<dyn Fn() -> OwnedHeaders + Send + Sync>>;
+/// The function given to `Subscribe::headers_from`.
+type HeaderSource = Box<dyn Fn() -> OwnedHeaders + Send + Sync>;
 
 /// A message from a handle to the connection task. The task takes instructions in every state, so
 /// their channel needs no bound.

@@ -210,7 +210,7 @@ impl Requests<'_> {
 
 /// Returns the headers that the application has set. Computed ones take precedence over fixed ones.
 fn own_headers(options: &SubscribeOptions) -> OwnedHeaders {
-    let computed = options.header_source.as_ref().map(|source| source.0()).unwrap_or_default();
+    let computed = options.header_source.as_ref().map(|source| source()).unwrap_or_default();
     let mut headers = options.headers.clone();
     headers.retain(|(name, _)| value_of(&computed, name).is_none());
     headers.extend(computed);

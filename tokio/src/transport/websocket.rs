@@ -1,7 +1,6 @@
 //! STOMP over a stream and sink of WebSocket messages.
 
 use core::fmt;
-use core::panic::AssertUnwindSafe;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 use std::io::{self, ErrorKind};
@@ -51,9 +50,8 @@ pub struct WebSocket<W, M> {
     rest: Bytes,
     /// The number of control messages received since the last completed flush.
     unflushed_pongs: u32,
-    /// The error of a flush that was made for a pong. The next write or flush returns it. The wrapper
-    /// keeps this public type `UnwindSafe`, which `io::Error` is not.
-    pong_error: AssertUnwindSafe<Option<io::Error>>,
+    /// The error of a flush that was made for a pong. The next write or flush returns it.
+    pong_error: Option<io::Error>,
 }
 
 /// How outgoing bytes become a message of the library.
@@ -124,7 +122,7 @@ impl<W, M> WebSocket<W, M> {
             is_binary: false,
             rest: Bytes::new(),
             unflushed_pongs: 0,
-            pong_error: AssertUnwindSafe(None),
+            pong_error: None,
         }
     }
 
