@@ -69,16 +69,13 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
         yield urls
 
 
-def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
-    """Runs the contract suite, and returns its table, lists and notes."""
+def check_guarantees(urls: dict[str, str], is_quick: bool) -> None:
+    """Runs the contract suite, and checks that it used every server."""
     skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", *LONG_WAITS)
     out = run_suite(urls, *(f"--skip={name}" for name in skipped))
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
         out += run_suite(urls, *LONG_WAITS)
-    table = re.search(r"^\| guarantee .*?\n\nNotes:\n\n.*?(?=\n\n)", out, re.DOTALL | re.MULTILINE)
-    if not table:
-        raise ProcessError("the contract suite printed no table")
     for variable, url in urls.items():
         # The suite silently leaves out a server whose variable it does not know.
         parts = urllib.parse.urlsplit(url)
@@ -87,7 +84,6 @@ def check_guarantees(urls: dict[str, str], is_quick: bool) -> str:
             raise ProcessError(f"the contract suite did not use {variable}")
         if count:
             print(f"ok    contract suite  {variable}  {count} checks", flush=True)
-    return table[0]
 
 
 def run_suite(urls: dict[str, str], *filters: str) -> str:

@@ -54,7 +54,6 @@ class Run:
 
     is_quick: bool
     only: str
-    guarantees: str = ""
     failovers: str = ""
     results: list = field(default_factory=list)
     own_results: list = field(default_factory=list)
@@ -126,7 +125,7 @@ class Run:
             if self._includes("contract") or self._includes("recipes"):
                 urls = start(contract.servers(folder, ports, rabbit, classic, ours[1].tcp))
                 if self._includes("contract"):
-                    self.guarantees = contract.check_guarantees(urls, self.is_quick)
+                    contract.check_guarantees(urls, self.is_quick)
                 if self._includes("recipes"):
                     contract.check_recipes(urls)
             if self._includes("full-disk"):
@@ -172,7 +171,7 @@ class Run:
         """All results in Markdown."""
         groups = (self.results, FEATURES), (self.own_results, OWN_FEATURES)
         tables = [table(results, features) for results, features in groups if results]
-        return "\n\n".join([*tables, self.guarantees, self.failovers]).strip()
+        return "\n\n".join([*tables, self.failovers]).strip()
 
     def _wanted(self, clients):
         for client in clients:

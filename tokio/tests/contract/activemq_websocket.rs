@@ -13,8 +13,9 @@ const BODIES: [&[u8]; 2] = [b"caf\xe9", b"\xc8\0\0\0"];
 
 fn only_over_tcp(server: Server) -> Support {
     match server {
-        ActiveMq => Support::NotOverWebSocket("It damages a binary body."),
-        _ => Support::Skip(""),
+        // It damages a binary body.
+        ActiveMq => Support::NotOverWebSocket,
+        _ => Support::Skip,
     }
 }
 

@@ -13,7 +13,7 @@ mod raw;
 mod runner;
 mod server;
 
-// The table of guarantees and its checks.
+// The guarantees and their checks.
 mod acknowledging;
 mod adaptations;
 mod backlog;
@@ -25,7 +25,6 @@ mod reconnecting;
 mod recovery;
 mod sending;
 mod subscribing;
-mod table;
 mod transactions;
 
 // Tests for particular servers.

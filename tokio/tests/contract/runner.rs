@@ -11,22 +11,20 @@ use crate::server::{Endpoint, Server, Transport};
 /// The time limit for a whole check. The longest one idles for 70 s.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(150);
 
-/// Whether a server gives a guarantee. The text becomes a footnote of the table.
+/// Whether a server gives a guarantee.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Support {
     Yes,
-    /// The check must pass, but the guarantee has a condition.
-    YesIf(&'static str),
     /// The check must find the guarantee broken over WebSocket, and must pass on other transports.
-    NotOverWebSocket(&'static str),
+    NotOverWebSocket,
     /// The check must pass, except over WebSocket, where the verdict depends on timing.
-    RacyOverWebSocket(&'static str),
+    RacyOverWebSocket,
     /// The check must find the guarantee broken.
-    No(&'static str),
+    No,
     /// The server breaks the guarantee depending on timing, so either verdict is accepted.
-    Racy(&'static str),
+    Racy,
     /// The check does not apply, and is not run.
-    Skip(&'static str),
+    Skip,
 }
 
 /// A check as a trait object, so that the runner is compiled once and not for each check.
@@ -46,26 +44,24 @@ pub(crate) fn run(
     check: impl AsyncFn(&Fixture) -> Verdict + Sync,
 ) {
     let support = |server, transport| match support(server) {
-        Support::NotOverWebSocket(note) if transport == Transport::WebSocket => Support::No(note),
-        Support::RacyOverWebSocket(note) if transport == Transport::WebSocket => {
-            Support::Racy(note)
-        }
-        Support::NotOverWebSocket(_) | Support::RacyOverWebSocket(_) => Support::Yes,
+        Support::NotOverWebSocket if transport == Transport::WebSocket => Support::No,
+        Support::RacyOverWebSocket if transport == Transport::WebSocket => Support::Racy,
+        Support::NotOverWebSocket | Support::RacyOverWebSocket => Support::Yes,
         support => support,
     };
     run_on_endpoints(&support, &check);
 }
 
-/// Runs a check that is not in the table, and that must pass on these servers.
+/// Runs a check that is not a guarantee, and that must pass on these servers.
 pub(crate) fn run_only(servers: &[Server], check: impl AsyncFn(&Fixture) -> Verdict + Sync) {
-    run(|server| if servers.contains(&server) { Support::Yes } else { Support::Skip("") }, check);
+    run(|server| if servers.contains(&server) { Support::Yes } else { Support::Skip }, check);
 }
 
 /// Like [`run_only`], without TLS and WebSocket, for a check that opens its own stream.
 pub(crate) fn run_over_tcp(servers: &[Server], check: impl AsyncFn(&Fixture) -> Verdict + Sync) {
     let support = |server, transport| match transport {
         Transport::Memory | Transport::Tcp if servers.contains(&server) => Support::Yes,
-        _ => Support::Skip(""),
+        _ => Support::Skip,
     };
     run_on_endpoints(&support, &check);
 }
@@ -74,7 +70,7 @@ pub(crate) fn run_over_tcp(servers: &[Server], check: impl AsyncFn(&Fixture) -> 
 pub(crate) fn run_over_websocket(only: Server, check: impl AsyncFn(&Fixture) -> Verdict + Sync) {
     let support = |server, transport| match transport {
         Transport::WebSocket if server == only => Support::Yes,
-        _ => Support::Skip(""),
+        _ => Support::Skip,
     };
     run_on_endpoints(&support, &check);
 }
@@ -87,7 +83,7 @@ fn run_on_endpoints(support: &dyn Fn(Server, Transport) -> Support, check: &dyn 
         for server in Server::ALL {
             for endpoint in server.endpoints() {
                 let support = support(server, endpoint.transport());
-                if matches!(support, Support::Skip(_)) {
+                if matches!(support, Support::Skip) {
                     continue;
                 }
                 let name = format!("{} at {}", server.title(), endpoint.name());
@@ -101,10 +97,10 @@ fn run_on_endpoints(support: &dyn Fn(Server, Transport) -> Support, check: &dyn 
         for (name, support, run) in runs {
             match (support, run.join()) {
                 (_, Err(_)) => failures.push(format!("{name}: the check panicked")),
-                (Support::Yes | Support::YesIf(_), Ok(Err(reason))) => {
+                (Support::Yes, Ok(Err(reason))) => {
                     failures.push(format!("{name}: {reason}"));
                 }
-                (Support::No(_), Ok(Ok(()))) => {
+                (Support::No, Ok(Ok(()))) => {
                     failures
                         .push(format!("{name}: the guarantee holds, but is recorded as broken"));
                 }
@@ -117,7 +113,7 @@ fn run_on_endpoints(support: &dyn Fn(Server, Transport) -> Support, check: &dyn 
 
 fn run_on(server: Server, endpoint: Endpoint, support: Support, check: &dyn Check) -> Verdict {
     // Do not wait long for messages that the server is known to lose.
-    let seconds = if matches!(support, Support::No(_) | Support::Racy(_)) { 5 } else { 30 };
+    let seconds = if matches!(support, Support::No | Support::Racy) { 5 } else { 30 };
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().start_paused(server == Server::Testing).build().unwrap().block_on(async {
         let fixture = Fixture::new(server, endpoint, Duration::from_secs(seconds)).await;
