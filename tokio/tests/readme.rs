@@ -32,6 +32,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag, TextMergeStream};
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
 use stomp_test::peer::ClosedPort;
@@ -102,18 +103,29 @@ async fn answer(socket: &mut TcpStream, command: &str, reply: &str) {
 
 #[test]
 fn the_pages_show_the_examples_verbatim() {
-    let pages = concat!(
+    let pages = [
         include_str!("../README.md"),
         include_str!("../src/guide/guide.md"),
-        include_str!("../src/guide/servers.md")
-    );
+        include_str!("../src/guide/servers.md"),
+    ];
+    let mut shown = Vec::new();
+    let mut events = TextMergeStream::new(pages.into_iter().flat_map(Parser::new));
+    while let Some(event) = events.next() {
+        // The other blocks run as doc tests.
+        let is_program = matches!(event, Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(info)))
+            if info.starts_with("rust,"));
+        if is_program {
+            let Some(Event::Text(code)) = events.next() else { panic!("a program is empty") };
+            shown.push(code.into_string());
+        }
+    }
+
     let files = stomp_test::folder::entries(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"));
     let examples: Vec<_> = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
-    // The other blocks run as doc tests.
-    assert_eq!(pages.matches("```rust,").count(), examples.len());
+    assert_eq!(shown.len(), examples.len());
     for example in examples {
-        let lines = example.split_inclusive('\n').filter(|line| !line.starts_with("#!["));
-        assert!(pages.contains(&lines.collect::<String>()), "{example}");
+        let lines: Vec<_> = example.lines().filter(|line| !line.starts_with("#![")).collect();
+        assert!(shown.iter().any(|code| code.contains(&lines.join("\n"))), "{example}");
     }
 }
 

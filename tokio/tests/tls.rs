@@ -153,16 +153,14 @@ async fn with_empty_roots_in(variable: &str, name: &str, test: impl AsyncFnOnce(
         ring::default_provider().install_default().unwrap();
         return with_timeout(test(Path::new(&file))).await;
     }
-    let folder = env::temp_dir().join(format!("stomp-roots-{}", fastrand::u64(..)));
-    let file = folder.join("roots.pem");
-    fs::create_dir(&folder).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("roots.pem");
     fs::write(&file, "").unwrap();
     let mut command = Command::new(env::current_exe().unwrap());
     command.args([name, "--exact"]).env(CHILD_FILE, &file);
     command.env_remove("SSL_CERT_FILE").env_remove("SSL_CERT_DIR");
-    command.env(variable, if variable == "SSL_CERT_DIR" { &folder } else { &file });
+    command.env(variable, if variable == "SSL_CERT_DIR" { folder.path() } else { &file });
     let output = command.output().unwrap();
-    fs::remove_dir_all(folder).unwrap();
     let log = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && log.contains("1 passed"), "{log}");
 }

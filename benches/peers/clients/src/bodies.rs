@@ -21,20 +21,11 @@ impl Bodies {
         let len = match self {
             Self::Fixed(len) => len,
             Self::Mix => {
-                let factor = ((MAX_LEN / MIN_LEN) as f64).powf(random_fraction(number));
+                let fraction = fastrand::Rng::with_seed(number as u64).f64();
+                let factor = ((MAX_LEN / MIN_LEN) as f64).powf(fraction);
                 (MIN_LEN as f64 * factor) as usize
             }
         };
         &LONGEST_BODY[..len]
     }
-}
-
-/// Hashes `seed` to a number from 0 to 1.
-fn random_fraction(seed: usize) -> f64 {
-    const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
-    let mut hash = seed as u64;
-    for _ in 0..3 {
-        hash = (hash ^ (hash >> 32)).wrapping_mul(MULTIPLIER);
-    }
-    hash as f64 / u64::MAX as f64
 }
