@@ -135,7 +135,7 @@ async fn assert_deletion_removes_only_its_backlog(url: &str) {
     delete(url, SHIPPING).await;
 }
 
-/// Follows the changelog's steps for a reader that had no id.
+/// Follows the recipe's note on a reader that had no id.
 async fn assert_upgrade_finds_the_old_backlog(url: &str) {
     let old_reader = Client::connect(url).await.unwrap();
     let mut orders = subscribe(&old_reader, TOPIC).await.unwrap();
@@ -154,7 +154,7 @@ async fn assert_upgrade_finds_the_old_backlog(url: &str) {
     delete(url, BILLING).await;
 }
 
-/// Follows the changelog's step for a reader that had neither an id nor `auto-delete:false`.
+/// Follows the recipe's steps to a new id, for a reader that had neither an id nor `auto-delete:false`.
 async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     let old_reader = Client::connect(url).await.unwrap();
     let mut orders = subscribe_with_only_durable(&old_reader, TOPIC).await.unwrap();
@@ -167,7 +167,7 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
         order.ack().await.unwrap();
     }
 
-    // The old queue is deleted with its reader, so the three steps would not find this order.
+    // The old queue is deleted with its reader, so a separate client would not find this order.
     let last = 2 * ORDERS;
     publish(url, last..last + 1).await;
     let order = with_timeout(orders.next()).await.unwrap();
@@ -191,7 +191,7 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     delete(url, BILLING).await;
 }
 
-/// Follows the recipe's note on `/exchange`, and the changelog's step for a reader that did not.
+/// Follows the recipe's note on `/exchange`, and its steps to a new id for a reader that did not.
 async fn assert_exchange_needs_a_non_exclusive_queue(url: &str) {
     // STOMP cannot delete the new queue, so each run has its own key.
     let exchange = format!("{EXCHANGE}-{}", fastrand::u64(..));
