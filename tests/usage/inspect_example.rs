@@ -289,17 +289,18 @@ fn json_escapes_misleading_characters() {
 
 #[test]
 fn files_of_another_kind_are_not_decoded() {
-    for start in [
-        &b"\xd4\xc3\xb2\xa1\x02\0\x04\0"[..],
-        b"\n\r\r\n\x1c\0\0\0\x4d\x3c\x2b\x1a",
-        b"00000000: 5345 4e44 0a0a 00  SEND...\n",
-        b"53454e440a0a00\n",
+    let raw = "the input was read as raw STOMP, see --help for the other formats\n";
+    for (start, cause) in [
+        (&b"\xd4\xc3\xb2\xa1\x02\0\x04\0"[..], raw),
+        (b"\n\r\r\n\x1c\0\0\0\x4d\x3c\x2b\x1a", raw),
+        (b"00000000: 5345 4e44 0a0a 00  SEND...\n", raw),
+        (b"53454e440a0a00\n", raw),
+        (b"\x1f\x8b\x08", "compressed with gzip\n"),
         // An editor that adds a byte order mark may also have changed the line endings in a body.
-        b"\xef\xbb\xbfSEND\n\n\0",
-        &utf_16("SEND\n\n\0", u16::to_le_bytes),
+        (b"\xef\xbb\xbfSEND\n\n\0", "starts with a byte order mark, not with STOMP\n"),
+        (&utf_16("SEND\n\n\0", u16::to_le_bytes), "encoded in UTF-16, and STOMP in UTF-8\n"),
     ] {
         let (verdict, shown) = inspect(&["-"], start).unwrap();
-        let cause = "the input was read as raw STOMP, see --help for the other formats\n";
         assert!(verdict == Broken && shown.ends_with(cause), "{shown}");
     }
 }
