@@ -253,14 +253,7 @@ impl fmt::Display for PlanError {
     }
 }
 
-impl core::error::Error for PlanError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::Destination(error) => Some(error),
-            _ => None,
-        }
-    }
-}
+impl core::error::Error for PlanError {}
 
 impl fmt::Display for PlannerLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

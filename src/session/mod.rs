@@ -16,7 +16,6 @@ use core::fmt;
 
 use bytes::BytesMut;
 
-pub(crate) use error::explanation;
 pub use error::{
     CloseReason, LimitExceeded, LimitKind, ProtocolError, Refused, RequestError, UsageError,
 };

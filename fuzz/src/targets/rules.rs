@@ -45,9 +45,6 @@ pub(super) fn choose_timing(choices: &mut Choices<'_>) -> HeartBeatTiming {
 pub(super) fn log_line(error: &dyn Error) -> String {
     let text = error.to_string();
     assert!(!text.is_empty() && !text.contains(char::is_control), "{text:?}");
-    if let Some(source) = error.source() {
-        log_line(source);
-    }
     text
 }
 

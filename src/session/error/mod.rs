@@ -1,4 +1,7 @@
 //! The errors of a session, grouped by who caused them.
+//!
+//! Each error prints its cause, so that a plain `{}` is complete. None returns that cause from
+//! `source`, or a reporter such as anyhow would print it twice.
 
 mod request;
 
@@ -51,14 +54,7 @@ pub enum CloseReason {
     },
 }
 
-impl core::error::Error for CloseReason {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::Protocol(error) => Some(error),
-            _ => None,
-        }
-    }
-}
+impl core::error::Error for CloseReason {}
 
 impl fmt::Display for CloseReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -92,7 +88,7 @@ impl fmt::Display for CloseReason {
 
 /// Returns the first line of an ERROR's body, truncated to 200 bytes. Later lines may hold a stack
 /// trace, or a copy of the rejected frame with its credentials.
-pub(crate) fn explanation(error: &Frame) -> Cow<'_, str> {
+fn explanation(error: &Frame) -> Cow<'_, str> {
     let body = error.body().trim_ascii_start();
     let line = body.get(..200).unwrap_or(body).split(|byte| *byte == b'\n').next();
     String::from_utf8_lossy(line.unwrap_or_default().trim_ascii_end())
@@ -286,29 +282,20 @@ fn no_common_version(
     }
 }
 
-impl core::error::Error for ProtocolError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::Decode(error) => Some(error),
-            _ => None,
-        }
-    }
-}
+impl core::error::Error for ProtocolError {}
 
 #[cfg(test)]
 mod tests {
     use alloc::string::ToString;
-    use core::error::Error;
 
     use super::*;
-    use crate::codec::{DecodeErrorKind, EncodeError, Position};
+    use crate::codec::{DecodeErrorKind, Position};
 
     #[test]
     fn names_the_error_of_the_application_on_one_line() {
         let message = SharedStr::new("Bad\u{2028}CONNECT\n");
         let expected = r#"session closed by the application: "Bad\u{2028}CONNECT\n""#;
         assert_eq!(CloseReason::Failed { message }.to_string(), expected);
-        assert!(CloseReason::Lost.source().is_none());
     }
 
     fn decode() -> DecodeError {
@@ -329,39 +316,11 @@ mod tests {
     }
 
     #[test]
-    fn the_error_of_the_decoder_is_the_source() {
-        let error = ProtocolError::from(decode());
-        let bytes = error.source().and_then(|source| source.downcast_ref());
-        assert_eq!(bytes, Some(&decode()));
-        let reason = CloseReason::Protocol(error.clone());
-        let protocol = reason.source().and_then(|source| source.downcast_ref());
-        assert_eq!(protocol, Some(&error));
-        assert!(ProtocolError::UnknownDelivery.source().is_none());
-    }
-
-    #[test]
     fn only_full_is_transient() {
         let full = LimitExceeded { kind: LimitKind::OutboxBytes, max: 1 };
         assert!(RequestError::Full(full).is_transient());
         for error in [RequestError::Ended, RequestError::NotConnected, UsageError::Stale.into()] {
             assert!(!error.is_transient(), "{error}");
         }
-    }
-
-    #[test]
-    fn wrapped_errors_are_sources() {
-        let limit = LimitExceeded { kind: LimitKind::OutboxBytes, max: 1 };
-        let full = RequestError::from(limit);
-        assert_eq!(full.source().and_then(|source| source.downcast_ref()), Some(&limit));
-
-        let error = RequestError::from(EncodeError::EmptyName);
-        let usage = UsageError::from(EncodeError::EmptyName);
-        assert_eq!(error.source().and_then(|source| source.downcast_ref()), Some(&usage));
-        let encode = usage.source().and_then(|source| source.downcast_ref());
-        assert_eq!(encode, Some(&EncodeError::EmptyName));
-
-        let refused = Refused::new(error.clone(), 'a');
-        assert_eq!(refused.source().and_then(|source| source.downcast_ref()), Some(&error));
-        assert!(RequestError::Ended.source().is_none() && UsageError::Stale.source().is_none());
     }
 }

@@ -117,14 +117,7 @@ impl fmt::Display for UsageError {
     }
 }
 
-impl core::error::Error for UsageError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::Encode(error) => Some(error),
-            _ => None,
-        }
-    }
-}
+impl core::error::Error for UsageError {}
 
 /// The reason a request or delivery was refused. The call changed nothing and queued nothing.
 ///
@@ -207,15 +200,7 @@ impl fmt::Display for RequestError {
     }
 }
 
-impl core::error::Error for RequestError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        match self {
-            Self::NotConnected | Self::Ended => None,
-            Self::Full(limit) => Some(limit),
-            Self::Usage(error) => Some(error),
-        }
-    }
-}
+impl core::error::Error for RequestError {}
 
 impl<T, E: fmt::Display> fmt::Display for Refused<T, E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -225,7 +210,8 @@ impl<T, E: fmt::Display> fmt::Display for Refused<T, E> {
 
 impl<T: fmt::Debug, E: core::error::Error + 'static> core::error::Error for Refused<T, E> {
     fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        Some(&self.error)
+        // `Display` already shows `self.error`.
+        self.error.source()
     }
 }
 

@@ -1,7 +1,5 @@
 //! The texts of destination errors.
 
-use core::error::Error;
-
 use stomp_proto::Command;
 use stomp_proto::destination::*;
 
@@ -94,12 +92,4 @@ fn display_describes_each_error() {
     ] {
         assert_eq!(error.to_string(), expected);
     }
-}
-
-#[test]
-fn a_destination_error_is_the_source() {
-    let error = PlanError::from(DestinationError::Blank);
-    let source = error.source().and_then(|source| source.downcast_ref());
-    assert_eq!(source, Some(&DestinationError::Blank));
-    assert!(PlanError::MissingId.source().is_none());
 }

@@ -1,15 +1,17 @@
 //! The texts of errors and close reasons, and their `source` chains.
 
 use core::error::Error;
+use core::iter::successors;
 
-use stomp_proto::codec::{DecodeError, DecodeErrorKind, Position};
+use stomp_proto::codec::{DecodeError, DecodeErrorKind, EncodeError, Position};
+use stomp_proto::destination::{DestinationError, PlanError};
 use stomp_proto::{
     CloseReason, Command, ForeignProtocol, LimitExceeded, LimitKind, ProtocolError, Refused,
     RequestError, UsageError, Version, VersionSet,
 };
 
 #[test]
-fn protocol_errors_have_messages_and_sources() {
+fn protocol_errors_have_messages() {
     use ForeignProtocol::{ArtemisCore, Http, Kafka, ProxyProtocol, RabbitMqStream, Socks};
     use ProtocolError::{Foreign, NoCommonVersion, SubprotocolMismatch, UnexpectedFrame};
     let (offered, available) = (VersionSet::EMPTY, VersionSet::ALL);
@@ -32,23 +34,38 @@ fn protocol_errors_have_messages_and_sources() {
         ),
     ] {
         assert_eq!(error.to_string(), text);
-        assert!(error.source().is_none());
         let closed = CloseReason::Protocol(error.clone());
         assert_eq!(closed.to_string(), format!("protocol error: {text}"));
-        assert_eq!(closed.source().map(ToString::to_string).as_deref(), Some(text));
     }
-    assert!(CloseReason::Eof.source().is_none());
-    let decode = DecodeError {
-        kind: DecodeErrorKind::Truncated,
-        offset: 3,
-        position: Position::CommandLine { byte: 4 },
-    };
-    let source = ProtocolError::Decode(decode);
-    assert_eq!(source.source().map(ToString::to_string), Some(decode.to_string()));
+}
+
+/// A reporter such as anyhow prints an error and then each of its sources.
+#[test]
+fn cause_is_printed_and_not_repeated_as_a_source() {
+    let position = Position::CommandLine { byte: 4 };
+    let decode = DecodeError { kind: DecodeErrorKind::Truncated, offset: 3, position };
+    let encode = EncodeError::EmptyName;
+    let limit = LimitExceeded { kind: LimitKind::OutboxBytes, max: 1 };
+    let cases: [(&dyn Error, &dyn Error); 7] = [
+        (&ProtocolError::Decode(decode), &decode),
+        (&CloseReason::Protocol(decode.into()), &decode),
+        (&UsageError::from(encode.clone()), &encode),
+        (&RequestError::from(encode.clone()), &encode),
+        (&RequestError::from(limit), &limit),
+        (&Refused { error: RequestError::from(limit), value: 7 }, &limit),
+        (&PlanError::from(DestinationError::Blank), &DestinationError::Blank),
+    ];
+    for (error, cause) in cases {
+        let cause = cause.to_string();
+        assert!(error.to_string().contains(&cause), "{error}");
+        let chain = successors(Some(error), |&error| error.source());
+        let report: Vec<_> = chain.map(ToString::to_string).collect();
+        assert_eq!(report.concat().matches(&cause).count(), 1, "{report:?}");
+    }
 }
 
 #[test]
-fn usage_errors_have_messages_and_sources() {
+fn usage_errors_have_messages() {
     for (error, text) in [
         (
             UsageError::OwnedHeader("id".into()),
@@ -93,13 +110,10 @@ fn usage_errors_have_messages_and_sources() {
         (UsageError::WrongCommand(Command::Message), "MESSAGE cannot be sent with send_frame"),
     ] {
         assert_eq!(error.to_string(), text);
-        assert!(error.source().is_none());
         let request = RequestError::from(error.clone());
         assert_eq!(request.to_string(), text);
-        assert_eq!(request.source().map(ToString::to_string).as_deref(), Some(text));
         let refused = Refused { error: error.clone(), value: 7 };
         assert_eq!(refused.to_string(), text);
-        assert_eq!(refused.source().map(ToString::to_string).as_deref(), Some(text));
     }
 }
 
