@@ -10,7 +10,7 @@ use super::config::{ClientConfig, Tolerances};
 use super::deadlines::ReceiptDeadlines;
 use super::event::Event;
 use super::handshake::Offer;
-use super::notice::{HarmlessErrors, Notice, Notices};
+use super::harmless_errors::HarmlessErrors;
 use super::receipts::{Receipts, Unconfirmed};
 use super::resubscriptions::Resubscriptions;
 use super::state::{Reply, SessionId, SessionState};
@@ -57,7 +57,6 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(super) subscriptions: Subscriptions,
     pub(super) resubscriptions: Resubscriptions,
     pub(super) harmless_errors: HarmlessErrors<I>,
-    pub(super) notices: Notices,
     /// The most recent transaction number. Not reset on reconnect.
     pub(super) last_transaction: u64,
     /// The numbers of this session's finished transactions, if they are reused.
@@ -98,7 +97,6 @@ impl<I: Instant> Client<I> {
             subscriptions: Subscriptions::new(owner),
             resubscriptions: Resubscriptions::default(),
             harmless_errors: HarmlessErrors::NONE,
-            notices: Notices::default(),
             last_transaction: 0,
             finished_transactions: None,
         })
@@ -112,8 +110,8 @@ impl<I: Instant> Client<I> {
     ///
     /// Active subscriptions keep their handles and ids. The client resubscribes when CONNECTED
     /// arrives, before it returns [`Event::Connected`], and handles the receipts itself. A refusal
-    /// is reported as [`Notice::RenewalRefused`]. To avoid resubscribing, call
-    /// [`Client::unsubscribe`] before CONNECTED arrives.
+    /// ends the session with [`CloseReason::Error`](crate::CloseReason::Error). To avoid
+    /// resubscribing, call [`Client::unsubscribe`] before CONNECTED arrives.
     ///
     /// The old session's ack tokens, transactions and receipt ids become
     /// [stale](UsageError::Stale). Receipt numbers are never reused.
@@ -161,16 +159,6 @@ impl<I: Instant> Client<I> {
         }
         connection.queue(|out| offer.write_connect(config, out), &[])?;
         Ok((connection, offer))
-    }
-
-    /// Returns the oldest pending [`Notice`], if any. Notices are produced by
-    /// [`Client::poll_event`].
-    ///
-    /// Calling this is optional. The client keeps up to 64 notices, also across
-    /// [`Client::reconnect`]. Beyond that it drops the oldest, starting with those that need no
-    /// action.
-    pub fn poll_notice(&mut self) -> Option<Notice> {
-        self.notices.pop()
     }
 
     /// Generates a receipt id to attach to one request. Works in any state.

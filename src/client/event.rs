@@ -10,10 +10,9 @@ use bytes::Bytes;
 use super::config::{Deviation, Deviations};
 use super::settlement::{AckHeaders, AckToken};
 use super::state::SessionId;
-use super::subscriptions::SubscriptionHandle;
 use super::validation::MessageMeta;
 use crate::frame::{Frame, Header, SharedStr, frame_access, name};
-use crate::session::{CloseReason, HeartBeat, HeartBeatIntervals, ReceiptId};
+use crate::session::{CloseReason, HeartBeat, HeartBeatIntervals, ReceiptId, SubscriptionHandle};
 use crate::version::Version;
 
 /// An event returned by [`Client::poll_event`](super::Client::poll_event).

@@ -5,7 +5,6 @@ use alloc::boxed::Box;
 use super::client::Client;
 use super::config::{Deviation, Deviations};
 use super::event::{Connected, Event, Message};
-use super::notice::Notice;
 use super::receipts::Pending;
 use super::state::{Reply, SessionState};
 use super::validation::MessageMeta;
@@ -86,10 +85,10 @@ impl<I: Instant> Client<I> {
             (Command::Receipt, Some(_)) => self.handle_receipt(&frame),
             (Command::Error, _) => {
                 self.connection.note_error();
-                let notice = self.harmless_errors.accept(&frame, &self.connection);
-                let Some(notice) = notice else { return Err(self.end_by_error(frame)) };
-                self.notices.push(notice);
-                Ok(None)
+                if self.harmless_errors.accept(&frame, &self.connection) {
+                    return Ok(None);
+                }
+                Err(self.end_by_error(frame))
             }
             (Command::Connected, None) => {
                 let event = self.handle_connected(frame).map_err(CloseReason::Protocol)?;
@@ -249,7 +248,6 @@ impl<I: Instant> Client<I> {
             frame.reread(self.offer.refusal_encoding());
         }
         let receipt_id = frame.headers().find(name::RECEIPT_ID).map(Header::value_bytes);
-        let is_named = receipt_id.is_some();
         let written = self.connection.outbox.written();
         let mut receipt = None;
         let resubscription = match receipt_id {
@@ -262,9 +260,6 @@ impl<I: Instant> Client<I> {
             }
             None => self.resubscriptions.guess_refused(self.receipts.received, written),
         };
-        if let Some(subscription) = resubscription {
-            self.notices.push(Notice::RenewalRefused { subscription, is_named });
-        }
-        CloseReason::Error { frame: Box::new(frame), receipt }
+        CloseReason::Error { frame: Box::new(frame), receipt, resubscription }
     }
 }

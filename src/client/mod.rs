@@ -47,8 +47,10 @@
 //! | Disconnecting | `reconnect` | `disconnect_timeout`, `max_disconnect_timeout`, heart-beat timeout, `receipt_timeout` |
 //! | Closed | `reconnect` | `close_timeout` |
 //!
-//! ¹ Except for [`Subscription not found`](Notice::SubscriptionNotFound), which RabbitMQ sends for
-//! each message that was in flight when you unsubscribed.
+//! ¹ After an UNSUBSCRIBE, the session ignores an ERROR without `receipt-id` whose `message` is
+//! `Subscription not found` or `No subscription found`. RabbitMQ 4 sends one for each message that was
+//! in flight, and one in place of the RECEIPT if it never knew the id. If the connection closes within
+//! `close_timeout` and without another frame, that ERROR is the reason.
 //!
 //! ² Only after `reconnect`, to [prevent a resubscription](Client::unsubscribe).
 //!
@@ -68,9 +70,9 @@ mod config;
 mod deadlines;
 mod event;
 mod handshake;
+mod harmless_errors;
 mod headers;
 mod incoming;
-mod notice;
 mod outgoing;
 mod pending;
 mod receipts;
@@ -85,11 +87,9 @@ mod validation;
 pub use client::Client;
 pub use config::{ClientConfig, ConnectCommand, Deviation, Leniency, VersionMismatch};
 pub use event::{Connected, Event, Message};
-pub use notice::Notice;
 pub use receipts::{Sent, Unconfirmed};
 pub use request::{DisconnectRequest, SendRequest, SubscribeRequest, UnsubscribeRequest};
 pub use settlement::{AckRequest, AckToken, BeginTransaction, EndTransaction, Transaction};
-pub use subscriptions::SubscriptionHandle;
 
 pub use crate::frame::AckMode;
-pub use crate::session::{ReceiptId, Tolerance};
+pub use crate::session::{ReceiptId, SubscriptionHandle, Tolerance};

@@ -11,10 +11,11 @@ use super::request::{
 use super::resubscriptions::RECEIPT_PREFIX;
 use super::settlement::{AckRequest, Transaction};
 use super::state::{Disconnect, SessionState};
-use super::subscriptions::SubscriptionHandle;
 use crate::codec::{ContentLength, EncodeError, HeadWriter, write_head};
 use crate::frame::{AckMode, Command, Frame, name};
-use crate::session::{Instant, ReceiptId, RequestError, UsageError, body_for_outbox};
+use crate::session::{
+    Instant, ReceiptId, RequestError, SubscriptionHandle, UsageError, body_for_outbox,
+};
 use crate::version::Version;
 
 #[cfg(doc)]

@@ -9,12 +9,11 @@ use bytes::Bytes;
 
 use super::headers::ExtraHeaders;
 use super::settlement::Transaction;
-use super::subscriptions::SubscriptionHandle;
 #[cfg(doc)]
 use crate::UsageError;
 use crate::codec::{ContentLength, EncodeError, HeadWriter};
 use crate::frame::{AckMode, Command, Frame, name};
-use crate::session::{ReceiptId, body_for_outbox, is_utf8};
+use crate::session::{ReceiptId, SubscriptionHandle, body_for_outbox, is_utf8};
 
 /// A relayed SEND omits the headers that a session owns in this command. Unlike those of SEND, they
 /// include the ones with which a broker identifies a message.

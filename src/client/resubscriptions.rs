@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 
 use super::receipts::{OutboxRange, parse_generated_id};
-use super::subscriptions::{ActiveSubscription, SubscriptionHandle, Subscriptions};
+use super::subscriptions::{ActiveSubscription, Subscriptions};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{Command, name};
 use crate::session::connection::Connection;
-use crate::session::{Instant, ReceiptId};
+use crate::session::{Instant, ReceiptId, SubscriptionHandle};
 use crate::version::Version;
 
 /// A resubscription's `receipt` is this prefix plus its handle's number, so it uses none of the

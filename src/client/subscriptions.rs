@@ -4,35 +4,20 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use core::fmt;
 use core::num::NonZeroU64;
 
 use super::request::SubscribeRequest;
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, name};
-use crate::session::{LimitExceeded, LimitKind, Owner, RequestError, UsageError};
+use crate::session::{
+    LimitExceeded, LimitKind, Owner, RequestError, SubscriptionHandle, UsageError,
+};
 
 /// The header with which a SUBSCRIBE starts browsing a queue on ActiveMQ, and a MESSAGE ends it.
 pub(super) const BROWSER: &str = "browser";
 
 /// An idle session keeps no spare capacity in a list of up to this many subscriptions.
 const SHORT_LIST: usize = 16;
-
-/// Identifies a subscription. Returned by [`Client::subscribe`](super::Client::subscribe).
-///
-/// A handle is distinct from the `id` header. It stays valid until you unsubscribe, even across
-/// [`reconnect`](super::Client::reconnect).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SubscriptionHandle {
-    pub(super) number: NonZeroU64,
-    pub(super) owner: Owner,
-}
-
-impl fmt::Debug for SubscriptionHandle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SubscriptionHandle({})", self.number)
-    }
-}
 
 /// An active subscription, with everything needed to resubscribe.
 #[derive(Clone, Debug)]

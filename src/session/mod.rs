@@ -13,6 +13,7 @@ pub(crate) mod transit;
 mod utf8;
 
 use core::fmt;
+use core::num::NonZeroU64;
 
 use bytes::BytesMut;
 
@@ -371,5 +372,21 @@ impl fmt::Display for ReceiptId {
 impl fmt::Debug for ReceiptId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "ReceiptId({})", self.number)
+    }
+}
+
+/// Identifies a subscription. Returned by [`Client::subscribe`](crate::Client::subscribe).
+///
+/// A handle is distinct from the `id` header. It stays valid until you unsubscribe, even across
+/// [`reconnect`](crate::Client::reconnect).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SubscriptionHandle {
+    pub(crate) number: NonZeroU64,
+    pub(crate) owner: Owner,
+}
+
+impl fmt::Debug for SubscriptionHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SubscriptionHandle({})", self.number)
     }
 }

@@ -64,7 +64,7 @@ const CLIENT_PARTS: [Part<Client<Duration>>; 4] = [
         fill: fill_pending_receipts,
     },
     Part {
-        name: "notices, and the last RECEIPT and harmless ERROR",
+        name: "the last RECEIPT and harmless ERROR",
         bound: |limits| {
             2 * limits.max_head_len + limits.max_body_len + 24 * limits.max_headers + 64 * KIB
         },

@@ -227,7 +227,7 @@ fn error_before_connected_is_unescaped_as_the_highest_offered_version() {
         [(V1_0, "bad\\c \\x\\r\\"), (V1_1, " bad: \\x\\r\\"), (V1_2, " bad: \\x\r\\")]
     {
         let reason = ClientEnd::new(offering(&[offer])).close_reason(bytes);
-        let CloseReason::Error { frame, receipt } = reason else { panic!("{reason:?}") };
+        let CloseReason::Error { frame, receipt, .. } = reason else { panic!("{reason:?}") };
         assert_eq!(frame.header("message").as_deref(), Some(message), "{offer}");
         assert_eq!(frame.headers().iter().nth(1).unwrap().name(), "message");
         let raw = frame.headers().iter().nth(1).unwrap().raw_value();

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod acknowledgements;
+mod broker_errors;
 mod browsing;
 mod clock;
 mod closing;
@@ -16,7 +17,6 @@ mod in_memory;
 mod leniencies;
 mod limits;
 mod messages;
-mod notices;
 mod nul_values;
 mod prelude;
 mod receipt_headers;

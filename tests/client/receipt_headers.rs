@@ -11,7 +11,6 @@ fn result(app: &ClientEnd) -> Option<String> {
     Some(headers.get("result").expect("a plain RECEIPT has no headers").into_owned())
 }
 
-/// There are more receipts in one read than a client keeps notices.
 #[test]
 fn each_receipt_of_a_burst_has_its_own_headers() {
     let has_result = |number: usize| number % 3 != 0;

@@ -241,7 +241,9 @@ fn an_error_with_receipt_id_leaves_other_requests_unconfirmed() {
     let mut app = ClientEnd::connected(V1_2);
     app.send_with_receipts(3);
     let reason = app.close_reason("ERROR\nreceipt-id:2\nmessage:no such queue\n\n\0");
-    let CloseReason::Error { frame, receipt: Some(failed) } = reason else { panic!("{reason:?}") };
+    let CloseReason::Error { frame, receipt: Some(failed), .. } = reason else {
+        panic!("{reason:?}")
+    };
     assert_eq!(failed.to_string(), "2");
     assert_eq!(frame.header("message").as_deref(), Some("no such queue"));
     assert_eq!(pending(&app), ["1", "3"], "the failed request is not listed");

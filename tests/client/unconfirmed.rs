@@ -80,7 +80,7 @@ impl History {
                     CloseReason::Error { receipt: Some(receipt), .. } => {
                         self.confirm(*receipt, |bytes| bytes.start + 1);
                     }
-                    CloseReason::Error { frame, receipt: None } => {
+                    CloseReason::Error { frame, receipt: None, .. } => {
                         let named = frame.header("receipt-id").and_then(|id| self.pending(&id));
                         assert!(named.is_none_or(|named| self.written.len() <= named.bytes.start));
                     }

@@ -128,7 +128,7 @@ proptest! {
         let failure = ErrorResponse::new(&message).explanation(&explanation);
         pair.server.fail(None::<Responder>, &failure);
         pair.drive();
-        let Some(CloseReason::Error { frame, receipt: None }) = &pair.app.closed else {
+        let Some(CloseReason::Error { frame, receipt: None, .. }) = &pair.app.closed else {
             return Err(TestCaseError::fail(format!("{:?}", pair.app.closed)));
         };
         prop_assert_eq!(frame.body(), explanation.as_bytes());

@@ -11,8 +11,8 @@ use alloc::string::String;
 use core::fmt;
 
 pub use self::request::{LimitExceeded, LimitKind, Refused, RequestError, UsageError};
-use super::ReceiptId;
 use super::foreign::ForeignProtocol;
+use super::{ReceiptId, SubscriptionHandle};
 use crate::codec::DecodeError;
 use crate::frame::{Command, Frame, SharedStr, name};
 use crate::version::{Version, VersionSet};
@@ -46,6 +46,17 @@ pub enum CloseReason {
         /// The pending request that the ERROR's `receipt-id` identified, if any. A refused request can
         /// go unnamed, so limit how often you resend one.
         receipt: Option<ReceiptId>,
+        /// The subscription that the broker refused after a reconnect, if any. The next session tries
+        /// again, unless you call [`unsubscribe`](crate::Client::unsubscribe) right after
+        /// [`reconnect`](crate::Client::reconnect).
+        ///
+        /// If `frame` has no `receipt-id`, as is always the case with RabbitMQ, this is a guess, and
+        /// the ERROR may be about something else, such as a shutdown. Read it before you drop the
+        /// subscription.
+        ///
+        /// The guess is the first resubscription that got neither a RECEIPT nor a MESSAGE. It is made
+        /// only if the broker is known to confirm SUBSCRIBE and has confirmed no later frame.
+        resubscription: Option<SubscriptionHandle>,
     },
     /// The application called [`Server::fail`](crate::Server::fail) (server only).
     Failed {

@@ -62,7 +62,7 @@ pub fn server_event(
 pub fn close_reason(reason: &CloseReason) -> String {
     match reason {
         CloseReason::Failed { message } => format!("Failed: {message}"),
-        CloseReason::Error { frame, receipt } => {
+        CloseReason::Error { frame, receipt, .. } => {
             let message = frame.header("message").unwrap_or_default();
             match receipt {
                 Some(receipt) => format!("by ERROR about {receipt}: {message}"),

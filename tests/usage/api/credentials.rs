@@ -54,7 +54,11 @@ fn frames_and_headers_hide_credentials() {
         assert_hidden(
             HEADERS.iter().fold(start, |builder, (name, value)| builder.header(name, value)),
         );
-        assert_hidden(CloseReason::Error { frame: Box::new(frame), receipt: None });
+        assert_hidden(CloseReason::Error {
+            frame: Box::new(frame),
+            receipt: None,
+            resubscription: None,
+        });
     }
 }
 

@@ -413,7 +413,7 @@ impl Routes {
     fn close(mut self, client: &mut Server, broker: &Client, reason: &CloseReason) -> Result<End> {
         match reason {
             CloseReason::Eof | CloseReason::Lost => return Ok(End::BrokerClosed),
-            CloseReason::Error { frame, receipt } => {
+            CloseReason::Error { frame, receipt, .. } => {
                 // Our ERROR names the refused request too, so that the client does not repeat it.
                 let responder = receipt.and_then(|id| self.receipts.remove(&id));
                 client.fail(responder, &relayed_error(frame));

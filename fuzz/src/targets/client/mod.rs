@@ -194,13 +194,13 @@ impl App {
 
     fn closed(&mut self, reason: &CloseReason) {
         match reason {
+            CloseReason::Error { resubscription: Some(handle), receipt, .. } => {
+                assert!(receipt.is_none() && self.subscriptions.was_resubscribed(*handle));
+            }
             // A request that the ERROR names is rejected, not unconfirmed.
             CloseReason::Error { receipt: Some(id), .. } => self.answered(*id),
             CloseReason::Protocol(error) => self.settings.check_violation(error),
             _ => {}
-        }
-        while let Some(notice) = self.client.poll_notice() {
-            self.subscriptions.check_notice(&notice, reason);
         }
         let shown = format!("{} {reason:?}", log_line(reason));
         assert!(self.input_has_passcode || !shown.contains(PASSCODE), "{shown}");

@@ -14,8 +14,6 @@ use super::App;
 use super::settings::RECEIPT_TIMEOUT;
 use super::subscriptions::Subscription;
 
-/// The bound that `Client::poll_notice` documents.
-const MAX_NOTICES: usize = 64;
 /// One header that is always accepted, and others that some versions or commands refuse.
 const HEADERS: [(&str, &str); 5] =
     [("a", "b"), ("a", "b\r"), ("transaction", "t"), ("transaction", "1"), ("id", "0")];
@@ -141,11 +139,7 @@ impl App {
                 let is_queued = self.client.send_heart_beat().is_ok() && before == 0;
                 assert_eq!(self.client.outbox().len(), before + usize::from(is_queued));
             }
-            3 => {
-                let notices = core::iter::from_fn(|| self.client.poll_notice());
-                assert!(notices.count() <= MAX_NOTICES);
-            }
-            4 => {
+            3 | 4 => {
                 let (name, value) = choices.pick(&HEADERS);
                 let transaction = self.request_with_receipt(|client, receipt| {
                     client.begin_with(&BeginTransaction::new().header(name, value).receipt(receipt))

@@ -3,8 +3,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::mem;
 
-use stomp_proto::client::{AckMode, Connected, Message, Notice, ReceiptId, SubscriptionHandle};
-use stomp_proto::{CloseReason, Command, Frame, Version};
+use stomp_proto::client::{AckMode, Connected, Message, ReceiptId, SubscriptionHandle};
+use stomp_proto::{Command, Frame, Version};
 
 #[derive(Clone, Debug)]
 pub(super) struct Subscription {
@@ -91,13 +91,8 @@ impl Subscriptions {
         }
     }
 
-    /// Checks a notice that was pending when the session ended with `reason`.
-    pub(super) fn check_notice(&self, notice: &Notice, reason: &CloseReason) {
-        if let Notice::RenewalRefused { subscription, is_named, .. } = notice {
-            let CloseReason::Error { frame, receipt: None } = reason else { panic!("{reason:?}") };
-            assert_eq!(*is_named, frame.header("receipt-id").is_some());
-            assert!(self.resubscribed.contains_key(subscription));
-        }
+    pub(super) fn was_resubscribed(&self, handle: SubscriptionHandle) -> bool {
+        self.resubscribed.contains_key(&handle)
     }
 
     /// Checks the frames that followed CONNECT. The session may have ended before it wrote them all.

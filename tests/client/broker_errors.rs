@@ -1,17 +1,17 @@
-//! Notices: which resubscription the broker refused, and the one ERROR that does not end the session.
+//! Which resubscription the broker refused, and the one ERROR that does not end the session.
 
 use crate::prelude::*;
 
 const REFUSED: &str = "ERROR\nmessage:access refused\n\n\0";
 const NOT_FOUND: &str = "ERROR\nmessage:Subscription not found\n\nno tag T_1\n\0\n";
 
-fn notices(app: &mut ClientEnd) -> Vec<String> {
-    let describe = |notice| match notice {
-        Notice::RenewalRefused { subscription, .. } => format!("{subscription:?}"),
-        Notice::SubscriptionNotFound { explanation, .. } => explanation.to_string(),
+/// Receives `frames`, and returns the resubscription that the close reason names.
+fn blamed(app: &mut ClientEnd, frames: &str) -> Option<SubscriptionHandle> {
+    app.feed(frames);
+    match core::iter::from_fn(|| app.event()).last() {
+        Some(Event::Closed(CloseReason::Error { resubscription, .. })) => resubscription,
         other => panic!("{other:?}"),
-    };
-    core::iter::from_fn(|| app.client.poll_notice()).map(describe).collect()
+    }
 }
 
 /// Starts the next session, which allows one pending receipt. Its SUBSCRIBE frames stay in the outbox.
@@ -41,7 +41,7 @@ fn resubscribing(has_confirmed: bool) -> ClientEnd {
 fn resubscription_is_blamed_only_with_evidence() {
     let error_for = |id| format!("ERROR\nreceipt-id:{id}\n\n\0");
     let resubscribed = |number| receipt(&format!("renewal-{number}"));
-    for (has_confirmed, frames, blamed) in [
+    for (has_confirmed, frames, expected) in [
         (false, error_for("renewal-2"), Some(2)),
         (true, error_for("2"), None),
         (true, error_for("renewal-9"), None),
@@ -56,18 +56,17 @@ fn resubscription_is_blamed_only_with_evidence() {
     ] {
         let mut app = resubscribing(has_confirmed);
         app.send_with_receipts(1);
-        let events = app.receive(frames.clone() + REFUSED);
-        assert!(events.last().unwrap().starts_with("CLOSED by ERROR"), "{events:?}");
-        let blamed = blamed.map(|number| format!("SubscriptionHandle({number})"));
-        assert_eq!(notices(&mut app), Vec::from_iter(blamed), "{has_confirmed} {frames:?}");
+        let handle = blamed(&mut app, &(frames.clone() + REFUSED));
+        let expected = expected.map(|number| format!("SubscriptionHandle({number})"));
+        let handle = handle.map(|handle| format!("{handle:?}"));
+        assert_eq!(handle, expected, "{has_confirmed} {frames:?}");
     }
 }
 
 #[test]
 fn a_resubscription_that_was_not_written_is_not_blamed() {
     let mut app = resubscribing(true);
-    app.close_reason(REFUSED);
-    assert_eq!(notices(&mut app), NOTHING);
+    assert_eq!(blamed(&mut app, REFUSED), None);
 }
 
 #[test]
@@ -89,11 +88,10 @@ fn unsubscribed() -> ClientEnd {
 }
 
 #[test]
-fn subscription_not_found_after_unsubscribe_is_only_a_notice() {
+fn subscription_not_found_after_unsubscribe_is_ignored() {
     let mut app = unsubscribed();
     let other_wording = "ERROR\nmessage:No subscription found\n\n\0";
     assert_eq!(app.receive([NOT_FOUND, other_wording, &receipt("1")].concat()), ["RECEIPT 1"]);
-    assert_eq!(notices(&mut app), ["no tag T_1", ""]);
     assert_eq!(app.client.stats().errors, 2);
     assert_eq!(app.receive(REFUSED), ["CLOSED by ERROR: access refused"]);
 }
@@ -108,7 +106,6 @@ fn subscription_not_found_is_fatal_without_a_written_unsubscribe() {
     let subscription = app.subscribe("0", AckMode::Auto);
     app.client.unsubscribe(subscription).unwrap();
     assert_eq!(app.receive(NOT_FOUND), ["CLOSED by ERROR: Subscription not found"]);
-    assert_eq!(notices(&mut app), NOTHING);
 }
 
 #[test]
@@ -131,20 +128,8 @@ fn subscription_not_found_is_the_close_reason_if_eof_follows() {
     app.written();
     app.subscribe_and_unsubscribe("0", AckMode::Auto);
     app.feed(NOT_FOUND);
-    assert_eq!(app.receive_eof(), [by_error]);
-    assert_eq!(notices(&mut app), ["no tag T_1"], "no resubscription is blamed");
-}
-
-#[test]
-fn notices_are_bounded_and_a_flood_does_not_push_out_a_refused_resubscription() {
-    let mut app = resubscribing(true);
-    app.written();
-    app.close_reason(REFUSED);
-    reconnect(&mut app);
-    app.client.send_frame(&Frame::builder(Command::Unsubscribe).header("id", "x").build()).unwrap();
-    app.written();
-    assert_eq!(app.receive(NOT_FOUND.repeat(1000)), NOTHING);
-    assert_eq!(notices(&mut app), [&["SubscriptionHandle(1)"][..], &["no tag T_1"; 63]].concat());
+    app.client.handle_eof();
+    assert_eq!(blamed(&mut app, ""), None);
 }
 
 #[test]
@@ -158,10 +143,7 @@ fn next_resubscription_can_be_blamed_after_a_refused_one_is_dropped() {
     let mut app = resubscribing(true);
     for number in 1..=3 {
         app.written();
-        app.close_reason(REFUSED);
-        let Some(Notice::RenewalRefused { subscription, .. }) = app.client.poll_notice() else {
-            panic!("no notice")
-        };
+        let subscription = blamed(&mut app, REFUSED).unwrap();
         assert_eq!(format!("{subscription:?}"), format!("SubscriptionHandle({number})"));
         app.reconnect(config());
         app.client.unsubscribe(subscription).unwrap();
@@ -176,19 +158,5 @@ fn no_resubscription_is_blamed_if_the_broker_confirms_only_sends() {
     assert_eq!(app.receive(receipt("2")), ["RECEIPT 2"]);
     reconnect(&mut app);
     app.written();
-    app.close_reason(REFUSED);
-    assert_eq!(notices(&mut app), NOTHING);
-}
-
-#[test]
-fn notice_distinguishes_a_named_subscribe_from_a_guess() {
-    for (header, expected) in [("receipt-id:renewal-1", true), ("message:shutting down", false)] {
-        let mut app = resubscribing(true);
-        app.written();
-        app.close_reason(format!("ERROR\n{header}\n\n\0"));
-        let Some(Notice::RenewalRefused { is_named, .. }) = app.client.poll_notice() else {
-            panic!("no notice")
-        };
-        assert_eq!(is_named, expected, "{header}");
-    }
+    assert_eq!(blamed(&mut app, REFUSED), None);
 }
