@@ -21,12 +21,6 @@ pub(crate) fn session() -> String {
     format!("session-{}", Uuid::new_v4().simple())
 }
 
-/// Generates the start of a session's `message-id`s. It is random, so ids are also unique across
-/// restarts and across brokers that share a RabbitMQ server.
-pub(crate) fn message_id_prefix() -> String {
-    format!("{}-", Uuid::new_v4().simple())
-}
-
 /// Generates a random UUID for the `ack` header.
 pub(crate) fn ack_id() -> String {
     Uuid::new_v4().to_string()

@@ -66,6 +66,8 @@ impl Broker {
             | Event::Ack { responder, .. }
             | Event::Nack { responder, .. }
             | Event::Disconnect { responder, .. } => server.confirm(responder),
+            // This broker never calls `release`.
+            Event::Releasable { .. } => {}
             Event::Closed { reason, open } => {
                 note(format!("closed: {reason}, {} deliveries open", open.len()))?;
             }

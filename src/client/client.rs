@@ -6,7 +6,7 @@ use core::fmt;
 
 use bytes::BytesMut;
 
-use super::config::{ClientConfig, Tolerances};
+use super::config::{ClientConfig, Leniency};
 use super::deadlines::ReceiptDeadlines;
 use super::event::Event;
 use super::handshake::Offer;
@@ -21,7 +21,7 @@ use crate::session::connection::Connection;
 use crate::session::sealed::Sealed;
 use crate::session::{
     HeartBeatIntervals, HeartBeatTiming, Identity, Instant, Io, LimitExceeded, LimitKind, Outbox,
-    ReceiptId, RequestError, Session, Stats, UsageError, inherent_session_methods,
+    ReceiptId, RequestError, Session, Stats, Tolerance, UsageError, inherent_session_methods,
 };
 use crate::version::Version;
 
@@ -46,7 +46,8 @@ pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feat
     pub(crate) connection: Connection<I>,
     pub(super) state: SessionState,
     pub(super) offer: Offer,
-    pub(super) tolerances: Tolerances,
+    pub(super) leniency: Leniency,
+    pub(super) missing_ack: Tolerance,
     /// Keeps the session id unique on targets without atomics, where it is a heap address.
     _identity: Identity,
     pub(super) session: SessionId,
@@ -88,7 +89,8 @@ impl<I: Instant> Client<I> {
             connection,
             state: SessionState::Connecting,
             offer,
-            tolerances: config.tolerances,
+            leniency: config.leniency,
+            missing_ack: config.missing_ack,
             _identity: identity,
             session: SessionId::first(owner),
             receipts: Receipts::new(owner),
@@ -132,7 +134,8 @@ impl<I: Instant> Client<I> {
         let unconfirmed = self.unconfirmed().collect();
         self.connection = connection;
         self.offer = offer;
-        self.tolerances = config.tolerances;
+        self.leniency = config.leniency;
+        self.missing_ack = config.missing_ack;
         self.state = SessionState::Connecting;
         self.session = self.session.next();
         self.receipts.reconnect();
@@ -154,7 +157,9 @@ impl<I: Instant> Client<I> {
         };
         let mut connection =
             Connection::with_peer(Role::Server, decoder, config.heart_beat_timing, now);
-        if config.malformed_header == MalformedHeader::Keep && config.tolerances.is_lenient() {
+        if config.malformed_header == MalformedHeader::Keep
+            && config.leniency.nul_in_value.accepts()
+        {
             connection.inbox.decoder.keep_nul_values();
         }
         connection.queue(|out| offer.write_connect(config, out), &[])?;

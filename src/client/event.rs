@@ -97,8 +97,8 @@ impl Connected {
     /// Returns the body that followed the headers, which is usually empty. Some market data feeds
     /// send their catalogue in it.
     ///
-    /// STOMP 1.1 and 1.2 forbid such a body. There only
-    /// [`Leniency::LENIENT`](super::Leniency::LENIENT) accepts it, as [`Deviation::ConnectedBody`].
+    /// STOMP 1.1 and 1.2 forbid such a body. There
+    /// [`connected_body`](super::Leniency::connected_body) accepts it, as [`Deviation::ConnectedBody`].
     /// It ends at the first NUL regardless of `content-length`, and one that exceeds
     /// [`max_connect_head_len`](crate::Limits::max_connect_head_len) (64 KiB by default) ends the
     /// session.

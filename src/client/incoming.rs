@@ -32,11 +32,16 @@ impl<I: Instant> Client<I> {
             };
             if let (Command::Message, Some(version)) = (layout.command, self.state.version()) {
                 let headers = self.connection.inbox.decoder.found_headers(layout);
-                let meta =
-                    match MessageMeta::of(headers, version, &self.subscriptions, self.tolerances) {
-                        Ok(meta) => meta,
-                        Err(error) => break CloseReason::Protocol(error),
-                    };
+                let meta = match MessageMeta::of(
+                    headers,
+                    version,
+                    &self.subscriptions,
+                    &self.leniency,
+                    self.missing_ack,
+                ) {
+                    Ok(meta) => meta,
+                    Err(error) => break CloseReason::Protocol(error),
+                };
                 self.resubscriptions.message_received(meta.subscription);
                 // The event is built here rather than in a helper, because it is large and each
                 // return would copy it.
@@ -108,7 +113,7 @@ impl<I: Instant> Client<I> {
             // The frame was decoded before the version was known.
             frame.reread(HeaderEncoding::Padded);
         } else if !frame.body().is_empty() {
-            if !self.tolerances.accepts(Deviation::ConnectedBody) {
+            if !self.leniency.connected_body.accepts() {
                 return Err(ProtocolError::UnexpectedBody(Command::Connected));
             }
             deviations.add(Deviation::ConnectedBody);
@@ -117,7 +122,7 @@ impl<I: Instant> Client<I> {
         let theirs = match theirs {
             None => HeartBeat::NONE,
             Some(Some(theirs)) => theirs,
-            Some(None) if self.tolerances.accepts(Deviation::InvalidHeartBeat) => {
+            Some(None) if self.leniency.invalid_heart_beat.accepts() => {
                 deviations.add(Deviation::InvalidHeartBeat);
                 HeartBeat::NONE
             }
@@ -184,7 +189,7 @@ impl<I: Instant> Client<I> {
                 disconnect.reply = Some(Reply::Receipt);
                 self.receipts.answered(disconnect.frame.start);
                 self.keep_receipt_headers(frame);
-                return Err(CloseReason::Disconnected);
+                return Err(self.end_of_disconnect());
             }
         }
         // An unknown receipt may confirm an untracked request. Those are queued after all
@@ -219,6 +224,12 @@ impl<I: Instant> Client<I> {
         }
     }
 
+    /// Returns the close reason once the broker has answered DISCONNECT. RabbitMQ answers it at once, and
+    /// drops the receipts and refusals of earlier requests.
+    fn end_of_disconnect(&self) -> CloseReason {
+        if self.receipts.len() == 0 { CloseReason::Disconnected } else { CloseReason::Unconfirmed }
+    }
+
     /// Refines the close reason once no more frames can arrive.
     #[cold]
     fn end_of_stream(&mut self, reason: CloseReason) -> CloseReason {
@@ -235,7 +246,7 @@ impl<I: Instant> Client<I> {
             (CloseReason::Eof, None)
                 if self.state.disconnect().is_some_and(|sent| sent.reply == Some(Reply::Eof)) =>
             {
-                CloseReason::Disconnected
+                self.end_of_disconnect()
             }
             (reason, _) => reason,
         }

@@ -29,6 +29,7 @@
 //! │               ├── either disconnect timeout [TimedOut] ───────┤
 //! └──────┬────────┘                                               │
 //!        │ its RECEIPT, or EOF after it is written [Disconnected] │
+//!        │ the same, with other receipts pending [Unconfirmed]    │
 //!        ▼                                                        │
 //! ┌───────────────┐                                               │
 //! │    Closed     │◀──────────────────────────────────────────────┤

@@ -69,6 +69,7 @@ impl<I: Instant> Client<I> {
     /// # Errors
     ///
     /// * [`UsageError::DuplicateSubscription`]: an active subscription already uses the `id`.
+    /// * [`UsageError::UnnamedDurable`]: a durable subscription has no `id`.
     /// * [`RequestError::Full`]: there are too many subscriptions.
     /// * Any error of [`Client::send`].
     pub fn subscribe(
@@ -211,8 +212,8 @@ impl<I: Instant> Client<I> {
 
     /// Starts a graceful shutdown by queueing DISCONNECT with a receipt.
     ///
-    /// **This does not wait for the receipts of earlier requests**, and RabbitMQ then drops them, and
-    /// its refusals too. [Wait for them first](crate::guide::client#disconnecting).
+    /// [Wait for the receipts](crate::guide::client#disconnecting) of earlier requests first, because
+    /// RabbitMQ drops those that are still pending.
     ///
     /// Further requests fail, but messages and receipts can still arrive until [`Event::Closed`].
     /// Its reason is one of these:
@@ -220,6 +221,7 @@ impl<I: Instant> Client<I> {
     /// * [`CloseReason::Disconnected`] if, after DISCONNECT was written, the broker sent the
     ///   receipt or closed the connection. [`Client::is_disconnect_confirmed`] distinguishes the
     ///   two.
+    /// * [`CloseReason::Unconfirmed`] in its place, if another receipt is still pending.
     /// * [`CloseReason::TimedOut`] after
     ///   [`disconnect_timeout`](crate::codec::Limits::disconnect_timeout) without progress, or
     ///   [`max_disconnect_timeout`](crate::codec::Limits::max_disconnect_timeout) in total. The

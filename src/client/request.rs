@@ -111,8 +111,7 @@ impl<'a> SendRequest<'a> {
     /// `message-id`, `subscription` and `ack`. Others can make a broker
     /// [refuse or discard the copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes).
     ///
-    /// Malformed header lines are dropped, so a later line with the same name becomes the first. If
-    /// the receiver trusts a header, check [`Frame::malformed_headers`] before you forward a MESSAGE.
+    /// [Malformed header lines](Frame::malformed_headers) are dropped.
     ///
     /// A message keeps its type on ActiveMQ Classic: `content-length` is written if the frame had it,
     /// even for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
@@ -121,7 +120,7 @@ impl<'a> SendRequest<'a> {
     /// allocated. A larger one is shared. If the frame comes from a [`Decoder`](crate::codec::Decoder)
     /// instead of a session, call [`Frame::to_compact`] first, because its buffer can have any size.
     ///
-    /// Adjust the result with [`destination`](Self::destination), [`set_header`](Self::set_header)
+    /// Adjust the result with [`destination`](Self::destination), [`header`](Self::header)
     /// and [`retain_headers`](Self::retain_headers). Sending fails if it has no destination.
     pub fn relay(frame: &'a Frame) -> Self {
         let content_length = match frame.headers().find(name::CONTENT_LENGTH) {
@@ -137,8 +136,8 @@ impl<'a> SendRequest<'a> {
         }
     }
 
-    /// Appends a header. It must not be one that the request
-    /// [owns](SendRequest#headers-that-a-request-owns).
+    /// Adds a header, which replaces any [relayed](Self::relay) ones with its name. It must not be one
+    /// that the request [owns](SendRequest#headers-that-a-request-owns).
     #[inline]
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);
@@ -147,9 +146,6 @@ impl<'a> SendRequest<'a> {
 
     /// Sets a header, replacing any with the same name that were [relayed](Self::relay) or added so
     /// far.
-    ///
-    /// [`header`](Self::header) cannot override a value, because STOMP uses a header's first
-    /// occurrence.
     pub fn set_header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.replace(name, Some(value));
         self
@@ -350,8 +346,9 @@ impl<'a> SubscribeRequest<'a> {
     /// Creates a request that forwards the destination, ack mode and headers of a SUBSCRIBE, such
     /// as [`SubscribeFrame::as_frame`](crate::server::SubscribeFrame::as_frame).
     ///
-    /// `id` and `receipt` belong to the frame's own session and are omitted. An unknown ack mode is
-    /// treated as `auto`. Malformed header lines are dropped, as by [`SendRequest::relay`].
+    /// `id` and `receipt` belong to the frame's own session and are omitted, so give a durable
+    /// subscription its [`id`](Self::id). An unknown ack mode is treated as `auto`. Malformed header lines
+    /// are dropped.
     pub fn relay(frame: &'a Frame) -> Self {
         let ack_mode = frame.header(name::ACK).and_then(|mode| AckMode::parse(&mode));
         Self {
@@ -406,8 +403,8 @@ impl<'a> SubscribeRequest<'a> {
         self
     }
 
-    /// Appends a header, such as `selector`. It must not be one that the request
-    /// [owns](SendRequest#headers-that-a-request-owns).
+    /// Adds a header, such as `selector`, which replaces any [relayed](Self::relay) ones with its name. It
+    /// must not be one that the request [owns](SendRequest#headers-that-a-request-owns).
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);
         self

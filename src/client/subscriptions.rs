@@ -31,10 +31,25 @@ pub(super) struct ActiveSubscription {
 }
 
 impl ActiveSubscription {
+    /// Returns a header's first value.
+    fn header(&self, name: &str) -> Option<&str> {
+        let (_, value) = self.headers.iter().find(|(other, _)| **other == *name)?;
+        Some(value)
+    }
+
     /// Whether this is one of ActiveMQ's queue browsers, which `browser:true` creates.
     fn is_browser(&self) -> bool {
-        let header = self.headers.iter().find(|(name, _)| **name == *BROWSER);
-        header.is_some_and(|(_, value)| &**value == "true")
+        self.header(BROWSER) == Some("true")
+    }
+
+    /// Whether RabbitMQ gives it a queue that outlives the session and is named after its id.
+    fn is_stored_under_its_id(&self) -> bool {
+        let is_true = |name| matches!(self.header(name), Some("true" | "True"));
+        let has_own_queue =
+            self.destination.starts_with("/topic/") || self.destination.starts_with("/exchange/");
+        has_own_queue
+            && (is_true("durable") || is_true("persistent"))
+            && self.header("x-queue-name").is_none_or(str::is_empty)
     }
 
     /// Writes the headers of SUBSCRIBE, without `receipt`.
@@ -133,7 +148,7 @@ impl Subscriptions {
             None => self.next_id(),
         };
         let headers = request.headers();
-        Ok(ActiveSubscription {
+        let subscription = ActiveSubscription {
             handle: SubscriptionHandle {
                 number: NonZeroU64::MIN.saturating_add(number.saturating_sub(1)),
                 owner: self.owner,
@@ -142,7 +157,11 @@ impl Subscriptions {
             destination: request.effective_destination().into(),
             ack_mode: request.ack_mode,
             headers: headers.map(|(name, value)| (name.into(), value.into())).collect(),
-        })
+        };
+        if request.id.is_none() && subscription.is_stored_under_its_id() {
+            return Err(UsageError::UnnamedDurable.into());
+        }
+        Ok(subscription)
     }
 
     /// Generates the next numeric id that no known subscription uses.

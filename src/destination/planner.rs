@@ -19,8 +19,7 @@ use crate::frame::{AckMode, Command, Headers, SharedStr};
 ///
 /// The planner tracks queues and subscriptions, and assumes that every plan succeeds. RabbitMQ
 /// closes the connection when an action fails; do the same, and drop the planner with its session.
-/// To keep the session after a failed SUBSCRIBE, call [`Planner::cancelled`] if its
-/// [`Action::Declare`] failed, and [`Planner::forget`] otherwise.
+/// To keep the session after a failed SUBSCRIBE, call [`Planner::forget`].
 ///
 /// A refused frame changes nothing. So a duplicate subscription id leaves no orphaned queue, unlike
 /// on RabbitMQ 4.3.5.
@@ -82,8 +81,7 @@ impl Planner {
     /// This lets a session subscribe to one destination several times without ids. Pass
     /// [`Server::subscription_name`](crate::Server::subscription_name), for example.
     ///
-    /// If the UNSUBSCRIBE names only the destination, call [`Planner::forget`] and perform an
-    /// [`Action::Cancel`] yourself.
+    /// If the UNSUBSCRIBE names only the destination, pass [`Planner::unsubscribe`] headers with that `id`.
     ///
     /// # Errors
     ///
@@ -147,9 +145,16 @@ impl Planner {
             (None, Some(destination)) => ConsumerTag::of_destination(&destination),
             (None, None) => return Err(PlanError::MissingIdAndDestination),
         };
-        let Some(subscription) = self.forget(tag.as_str()) else {
+        let Some(subscription) = self.subscriptions.remove(&tag) else {
             return Err(PlanError::UnknownSubscription(tag));
         };
+        // An auto-delete queue disappears with its last consumer, so the next frame must redeclare
+        // it.
+        let queue = &*subscription.queue;
+        let is_auto_delete = self.declared.get(queue) == Some(&Lifetime::UntilLastConsumer);
+        if is_auto_delete && !self.has_consumer(queue) {
+            self.declared.remove(queue);
+        }
         let mut plan = vec![Action::Cancel { tag }];
         if is_durable && subscription.kind == Kind::Topic {
             // The same queue may also be in use as a `/queue` destination, whose next SEND must
@@ -183,16 +188,14 @@ impl Planner {
         Some(PlanError::Cancelled(tag))
     }
 
-    /// Removes and returns a subscription that ended without an UNSUBSCRIBE, or `None` if the tag is
-    /// unknown. Its queue can still count as declared, unlike after [`Planner::cancelled`].
+    /// Removes and returns a subscription whose plan failed, or `None` if the tag is unknown.
+    ///
+    /// Its queue may not exist, so the next frame that names it declares it again, unless another
+    /// subscription consumes from it.
     pub fn forget(&mut self, tag: &str) -> Option<Subscription> {
         let subscription = self.subscriptions.remove(tag)?;
-        let queue = &*subscription.queue;
-        // An auto-delete queue disappears with its last consumer, so the next frame must redeclare
-        // it.
-        let is_auto_delete = self.declared.get(queue) == Some(&Lifetime::UntilLastConsumer);
-        if is_auto_delete && !self.has_consumer(queue) {
-            self.declared.remove(queue);
+        if !self.has_consumer(&subscription.queue) {
+            self.declared.remove(&subscription.queue);
         }
         Some(subscription)
     }
@@ -485,15 +488,28 @@ mod tests {
     }
 
     #[test]
-    fn forget_keeps_the_queue_and_frees_the_id() {
+    fn queue_of_a_failed_plan_is_declared_again() {
         let mut planner = planner(Scheme::Current);
         let headers = [("id", "0"), ("destination", "/queue/a"), ("ack", "client")];
         subscribe(&mut planner, &headers);
         let forgotten = planner.forget("T_0").unwrap();
         assert_eq!((&*forgotten.queue, forgotten.mode), ("a", AckMode::Client));
         assert_eq!(planner.forget("T_0"), None);
-        assert!(!declares(&mut planner, "/queue/a"));
+        assert!(declares(&mut planner, "/queue/a"));
         subscribe(&mut planner, &headers);
+    }
+
+    /// A second declaration fails if it lacks the arguments of the first.
+    #[test]
+    fn queue_that_is_known_to_exist_is_not_declared_again() {
+        let mut planner = planner(Scheme::Current);
+        for id in ["0", "1"] {
+            subscribe(&mut planner, &[("id", id), ("destination", "/queue/a")]);
+        }
+        planner.forget("T_1").unwrap();
+        assert!(!declares(&mut planner, "/queue/a"));
+        planner.unsubscribe(frame(Command::Unsubscribe, &[("id", "0")]).headers()).unwrap();
+        assert!(!declares(&mut planner, "/queue/a"));
     }
 
     proptest! {

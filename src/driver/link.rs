@@ -98,7 +98,7 @@ impl<T> Link<T> {
     /// Returns the connection's I/O error, which explains
     /// [`CloseReason::Lost`](crate::CloseReason::Lost).
     ///
-    /// It is `None` once the session has ended with `Disconnected`.
+    /// It is `None` once the session has ended with `Disconnected` or `Unconfirmed`.
     ///
     /// The first error is kept, except that one with details, such as a TLS alert, replaces a plain
     /// error of the operating system.

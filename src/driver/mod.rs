@@ -188,7 +188,7 @@ impl<S: Session, T: Transport> Driver<S, T> {
     /// Returns the connection's I/O error, which explains
     /// [`CloseReason::Lost`](crate::CloseReason::Lost).
     ///
-    /// It is `None` once the session has ended with `Disconnected`.
+    /// It is `None` once the session has ended with `Disconnected` or `Unconfirmed`.
     pub fn error(&self) -> Option<&io::Error> {
         self.link.error()
     }

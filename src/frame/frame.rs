@@ -90,8 +90,8 @@ impl Frame {
     /// have such lines. In a [client's](crate::ClientConfig::malformed_header) MESSAGE they can
     /// contain NUL.
     ///
-    /// If the first line of a repeated header is malformed, [`header`](Self::header) returns the
-    /// second value. Check these lines before you rely on a header that someone else has validated.
+    /// Later lines with the name of a malformed one are included, so that none takes its place as the
+    /// header's first value.
     pub fn malformed_headers(&self) -> impl Iterator<Item = &[u8]> {
         self.headers().malformed()
     }

@@ -66,9 +66,6 @@ pub enum Event<T> {
     },
     /// The client did not consume these messages, and the session no longer tracks them. You decide
     /// whether to requeue or discard them.
-    ///
-    /// An ABORT can also produce this event. **Check [`AckFrame::is_from_abort`] before you
-    /// discard the messages**, and requeue them if it is `true`: the client has not rejected them.
     Nack {
         /// The NACK frame.
         frame: AckFrame,
@@ -86,6 +83,13 @@ pub enum Event<T> {
         operations: Vec<TransactionOperation<T>>,
         /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
         responder: Responder,
+    },
+    /// The client aborted a transaction whose ACK or NACK kept deliveries from [`Server::release`]. Call
+    /// that again to take them back. Until then they stay in the session, and [`Event::Closed`] returns
+    /// them.
+    Releasable {
+        /// The subscription of those deliveries, which has ended.
+        subscription: SubscriptionId,
     },
     /// The client asks to disconnect. Open transactions are aborted, and further input is ignored.
     /// Always answer it, or the session can stay open.
@@ -227,7 +231,7 @@ impl SendFrame {
 
 /// A validated SUBSCRIBE frame. On 1.1 and 1.2 it has an `id` that no other active subscription
 /// uses. On 1.2, `id` can be absent if the server
-/// [accepts that](super::ServerConfig::accept_missing_subscription_id).
+/// [accepts that](super::Dialect::missing_subscription_id).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscribeFrame {
     pub(super) frame: Frame,
@@ -280,23 +284,13 @@ pub struct AckFrame {
     pub(super) frame: Frame,
     pub(super) subscription: SubscriptionId,
     pub(super) scope: AckScope,
-    pub(super) is_from_abort: bool,
 }
 
 frame_access!(AckFrame);
 
 impl AckFrame {
     pub(super) fn new(frame: Frame, subscription: SubscriptionId, scope: AckScope) -> Self {
-        Self { frame, subscription, scope, is_from_abort: false }
-    }
-
-    /// Returns `true` if the session generated this NACK to return deliveries after an ABORT.
-    ///
-    /// The client did not reject these messages, so requeue them. The frame has no headers. See
-    /// [`Server::release`](super::Server::release).
-    #[must_use]
-    pub fn is_from_abort(&self) -> bool {
-        self.is_from_abort
+        Self { frame, subscription, scope }
     }
 
     /// Returns the subscription that the messages were delivered to.

@@ -13,6 +13,9 @@ use crate::frame::{Command, Frame, HeaderEncoding, SharedStr, name, text};
 use crate::session::{HeartBeat, Instant, ProtocolError, Refused, Tolerance, UsageError};
 use crate::version::{Version, VersionSet};
 
+/// The shortest heart-beat intervals to which a server agrees by default.
+const DEFAULT_HEART_BEAT: HeartBeat = HeartBeat { outgoing: 10_000, incoming: 10_000 };
+
 impl<I: Instant, T> Server<I, T> {
     /// Rejects a first frame other than CONNECT as soon as its command is known.
     pub(super) fn early_error(&mut self) -> Option<ProtocolError> {
@@ -33,7 +36,7 @@ impl<I: Instant, T> Server<I, T> {
             dialect.empty_accept_version,
         );
         let version = self.negotiate(theirs)?;
-        if self.ignores_blank_body && frame.body().iter().copied().all(text::is_line_ending) {
+        if dialect.blank_body.accepts() && frame.body().iter().copied().all(text::is_line_ending) {
             frame.drop_body();
         }
         match version {
@@ -66,7 +69,7 @@ impl<I: Instant, T> Server<I, T> {
         let common = offered.intersection(self.versions);
         match self.subprotocol {
             Some(version) if common.contains(version) => Ok(version),
-            Some(version) if !self.accepts_subprotocol_mismatch => {
+            Some(version) if !self.dialect.subprotocol_mismatch.accepts() => {
                 Err(ProtocolError::NoCommonVersion {
                     offered,
                     available: self.versions.intersection(version.into()),
@@ -115,6 +118,8 @@ impl<I: Instant, T> Server<I, T> {
             return Err(UsageError::OwnedHeader(SharedStr::new(name)));
         }
         let version = handshake.version;
+        let theirs = handshake.heart_beat.unwrap_or(HeartBeat::NONE);
+        let ours = response.heart_beat.unwrap_or(DEFAULT_HEART_BEAT.negotiate(theirs));
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Connected, version);
             head.raw_header(name::VERSION, version.as_str().as_bytes());
@@ -123,7 +128,7 @@ impl<I: Instant, T> Server<I, T> {
                 head.header(name::SERVER.as_bytes(), server.as_bytes())?;
             }
             if handshake.heart_beat.is_some() {
-                head.line(name::HEART_BEAT, |out| response.heart_beat.put(out));
+                head.line(name::HEART_BEAT, |out| ours.put(out));
             }
             for (name, value) in &response.headers {
                 head.header(name.as_bytes(), value.as_bytes())?;
@@ -132,8 +137,7 @@ impl<I: Instant, T> Server<I, T> {
             Ok(())
         };
         self.connection.queue(head, &[])?;
-        let theirs = handshake.heart_beat.unwrap_or(HeartBeat::NONE);
-        self.connection.connected(version, response.heart_beat, theirs);
+        self.connection.connected(version, ours, theirs);
         self.deliveries.remembered = Remembered::new(&self.dialect, version);
         self.state = SessionState::Connected(version);
         if !self.connection.can_read() {

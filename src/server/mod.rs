@@ -7,10 +7,6 @@
 //! A delivery is *settled* once the session stops tracking it: after ACK, NACK or
 //! [`Server::release`], or immediately in `auto` mode.
 //!
-//! By default, every session generates the same sequence of message ids. If a client reconnects and
-//! then acknowledges a message of its earlier connection, that ACK can settle another message. A
-//! server with queues must therefore give each session its own [`ServerConfig::message_id_prefix`].
-//!
 //! # States
 //!
 //! A name in brackets is the [`CloseReason`](crate::CloseReason) of [`Event::Closed`].

@@ -182,8 +182,6 @@ impl<I: Instant, T> Server<I, T> {
     /// again. If too many messages are unacknowledged, only polling events frees capacity, so do not
     /// pause them for that.
     ///
-    /// The default ids are [not unique across sessions](Delivery#message-ids).
-    ///
     /// # Errors
     ///
     /// Every error contains `value`.

@@ -166,7 +166,7 @@ impl<I: Instant, T> Server<I, T> {
         let is_accepted = match id {
             Some(id) => !id.raw_value().is_empty() || dialect.empty_subscription_id.accepts(),
             // A 1.1 ACK needs the id to identify its message.
-            None => self.accepts_missing_subscription_id && version == Version::V1_2,
+            None => dialect.missing_subscription_id.accepts() && version == Version::V1_2,
         };
         if !is_accepted && version != Version::V1_0 {
             return Err(missing(frame, name::ID));
@@ -338,35 +338,23 @@ impl<I: Instant, T> Server<I, T> {
     fn abort(&mut self, frames: Vec<BufferedFrame>) {
         for frame in frames {
             let BufferedFrame::Acknowledge(ack, hold) = frame else { continue };
-            if self.subscriptions.is_released(ack.subscription) {
-                self.aborted.push_back((ack.subscription, ack.scope, hold));
-            } else {
-                self.deliveries.abort(hold);
+            self.deliveries.abort(hold);
+            if self.subscriptions.take_released(ack.subscription) {
+                self.releasable.push_back(ack.subscription);
             }
         }
     }
 
-    /// Returns the deliveries of one aborted ACK or NACK to the application.
+    /// Reports a subscription to which an ABORT has returned deliveries.
     #[cold]
-    pub(super) fn next_aborted(&mut self) -> Option<Event<T>> {
-        let (subscription, scope, hold) = self.aborted.pop_front()?;
-        if self.aborted.is_empty() {
-            self.aborted.shrink_to_fit();
+    pub(super) fn next_releasable(&mut self) -> Option<Event<T>> {
+        let subscription = self.releasable.pop_front()?;
+        if self.releasable.is_empty() {
+            self.releasable.shrink_to_fit();
         }
         // No input will wake a driver that takes one event per turn.
         self.connection.require_poll();
-        let deliveries = self.deliveries.settle_held(hold);
-        self.forget_finished(subscription);
-        // Build a new NACK, because the client's frame and its headers, such as `requeue:false`,
-        // were aborted.
-        let frame = Frame::builder(Command::Nack).build();
-        let frame = AckFrame { frame, subscription, scope, is_from_abort: true };
-        let responder = Responder {
-            receipt: None,
-            on_confirm: OnConfirm::Nothing,
-            owner: self.identity.owner(),
-        };
-        Some(Event::Nack { frame, deliveries, responder })
+        Some(Event::Releasable { subscription })
     }
 
     /// Takes back a subscription's unacknowledged deliveries, oldest first, so that you can
@@ -378,8 +366,8 @@ impl<I: Instant, T> Server<I, T> {
     /// transaction can still commit. Each of them is returned exactly once, later:
     ///
     /// * by [`Event::Commit`], if the transaction commits;
-    /// * by [`Event::Nack`], if it aborts and you had called `release` after UNSUBSCRIBE (see
-    ///   [`AckFrame::is_from_abort`]). Otherwise ABORT just makes them unacknowledged again;
+    /// * by another call of `release`, if it aborts, which makes them unacknowledged again. If you had
+    ///   called `release` after UNSUBSCRIBE, [`Event::Releasable`] reports that;
     /// * by [`Event::Closed`], if the session ends first.
     #[doc(alias = "requeue")]
     pub fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {

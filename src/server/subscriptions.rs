@@ -270,8 +270,16 @@ impl Subscriptions {
         }
     }
 
-    pub(super) fn is_released(&self, handle: SubscriptionId) -> bool {
-        self.get(handle).is_some_and(|record| record.stage == Stage::Released)
+    /// Undoes `mark_released`, because the subscription has available deliveries again. Returns whether
+    /// it was marked.
+    pub(super) fn take_released(&mut self, handle: SubscriptionId) -> bool {
+        match self.get_mut(handle) {
+            Some(record) if record.stage == Stage::Released => {
+                record.stage = Stage::Ended;
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Drops a subscription that has ended and whose deliveries are settled.

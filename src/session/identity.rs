@@ -47,6 +47,23 @@ impl Identity {
     }
 }
 
+impl Owner {
+    /// Returns a random number, which also differs from those of other processes.
+    #[cfg(feature = "std")]
+    pub(crate) fn unique_number(self) -> u64 {
+        use core::hash::BuildHasher;
+        // A forked process inherits the counter and the keys of `RandomState`.
+        let process = if cfg!(unix) { std::process::id() } else { 0 };
+        std::hash::RandomState::new().hash_one((self, process))
+    }
+
+    /// Returns a number that differs from those of the other sessions in this process.
+    #[cfg(not(feature = "std"))]
+    pub(crate) fn unique_number(self) -> u64 {
+        self.0
+    }
+}
+
 #[cfg(test)]
 impl Owner {
     pub(crate) const NONE: Self = Self(0);

@@ -59,10 +59,11 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     /// You can call this early or late. The result is valid until you call another method. Only
     /// this method detects timeouts, which [`Session::poll_event`] then reports.
     ///
-    /// The peer times out if the driver waited until the deadline and called within 100 ms after it.
-    /// A driver that calls later, or that was handling an event instead, gets a grace period of
-    /// 100 ms, up to eight times, because the peer's answer may be in the socket. Time between this
-    /// call and the next poll counts as waiting, even if the driver was busy.
+    /// A driver that calls after a deadline gets a grace period of 100 ms, because the peer's answer may
+    /// be in the socket. The peer times out if the driver waits until that period ends, and calls within
+    /// another 100 ms. A driver that is later, or that was handling an event instead, gets up to eight
+    /// periods. A call at exactly the deadline, as on a virtual clock, needs none. Time between this call
+    /// and the next poll counts as waiting, even if the driver was busy.
     ///
     /// Each grace period lasts at least until the next call. So a driver that polls at a fixed tick
     /// above 100 ms can find a timeout eight *ticks* late. Wake up at the returned deadline instead.

@@ -6,8 +6,9 @@
 //! | when `poll_io` finds that the deadline has passed           | result                    |
 //! |-------------------------------------------------------------|---------------------------|
 //! | the session has paused reading                              | the timer restarts        |
-//! | the driver waited for it, and is at most `GRACE` late       | the peer is overdue       |
-//! | the driver was busy, or is later than that                  | it is extended by `GRACE` |
+//! | the driver waited until exactly that time, as in a test     | the peer is overdue       |
+//! | it waited for an extension, and is at most `GRACE` late     | the peer is overdue       |
+//! | any other case                                              | it is extended by `GRACE` |
 //! | it was already extended `MAX_EXTENSIONS` times              | the peer is overdue       |
 
 use core::any::Any;
@@ -275,7 +276,10 @@ impl<I: Instant> Timers<I> {
         if !self.has_passed(due) {
             return false;
         }
-        let is_overdue = self.has_waited(due) || extensions == MAX_EXTENSIONS;
+        // A process that was paused can resume just after the deadline, before its runtime has seen that
+        // the socket is readable.
+        let needs_grace = extensions == 0 && self.now > due;
+        let is_overdue = (self.has_waited(due) && !needs_grace) || extensions == MAX_EXTENSIONS;
         let extended = if is_overdue { None } else { self.after(GRACE) };
         self.put(
             timer,

@@ -220,7 +220,7 @@ fn an_idle_server_allocates_each_buffer_once() {
     let acknowledged_message = counted(|| {
         server.deliver(subscription, &delivery, 0).unwrap();
         go_idle(&mut server, 15);
-        server.receive(b"ACK\nid:a1-0\n\n\0");
+        server.receive(b"ACK\nid:0123456789ab-a1-0\n\n\0");
         let event = server.poll_event(Duration::from_secs(20));
         let Some(Event::Ack { responder, .. }) = event else { panic!("{event:?}") };
         server.confirm(responder);
@@ -243,7 +243,7 @@ fn idle_server_frees_its_working_memory() {
     go_idle(&mut server, 5);
     let (held, ()) = retained(|| {
         server.deliver(subscription, &delivery, 0).unwrap();
-        server.receive(b"BEGIN\ntransaction:t\n\n\0ACK\nid:a1-0\ntransaction:t\n\n\0");
+        server.receive(b"BEGIN\ntransaction:t\n\n\0ACK\nid:0123456789ab-a1-0\ntransaction:t\n\n\0");
         server.receive(b"COMMIT\ntransaction:t\nreceipt:r\n\n\0");
         let Some(Event::Commit { responder, .. }) = server.poll_event(Duration::from_secs(10))
         else {
@@ -405,7 +405,9 @@ fn client() -> Client<Duration> {
 
 /// An idle server without subscriptions.
 fn connected_server() -> Server<Duration, u64> {
-    let mut server = Server::new(ServerConfig::default(), Duration::ZERO);
+    // The prefix is as long as the default one, and lets a test spell an id.
+    let config = ServerConfig::new().message_id_prefix("0123456789ab-");
+    let mut server = Server::new(config, Duration::ZERO);
     server.receive(b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:10000,10000\n\n\0");
     let Some(Event::Connect { responder, .. }) = server.poll_event(Duration::ZERO) else {
         panic!("no CONNECT")

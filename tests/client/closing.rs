@@ -142,7 +142,9 @@ fn disconnect_waits_in_proportion_to_the_output_in_transit() {
         app.disconnect();
         let deadline = u64::try_from(app.deadline().unwrap()).unwrap();
         assert_eq!(deadline / 1000 - idle, seconds, "{len} bytes, {idle} s earlier");
-        assert_eq!(app.events_at(deadline + 1), ["CLOSED TimedOut"]);
+        // `deadline` is rounded down, so this call can be late, and then gets a grace period.
+        let events = [app.events_at(deadline + 1), app.events_at(deadline + 101)];
+        assert_eq!(events.concat(), ["CLOSED TimedOut"]);
     }
 }
 

@@ -24,8 +24,8 @@ fn default_client_returns_the_body_and_continues() {
 
 /// requirement C-032
 #[test]
-fn any_other_leniency_refuses_the_body_from_1_1_on() {
-    let almost_lenient = Leniency { missing_destination: Tolerance::Refuse, ..Leniency::LENIENT };
+fn leniency_can_refuse_the_body_from_1_1_on() {
+    let almost_lenient = Leniency { connected_body: Tolerance::Refuse, ..Leniency::LENIENT };
     for leniency in [Leniency::STRICT, almost_lenient] {
         let app = || ClientEnd::new(config().leniency(leniency));
         for version in [V1_1, V1_2] {

@@ -102,6 +102,23 @@ fn bytes_found_after_the_silence_deadline_count() {
     assert_eq!(app.deadline(), Some(5000));
 }
 
+/// A process that was paused can poll before its runtime has seen that the socket is readable.
+#[test]
+fn late_driver_gets_a_grace_period_to_find_a_heart_beat() {
+    for late in [1, 50, 100, 101, 5000] {
+        for (waiting, expected) in [("\n", &[][..]), ("", &["CLOSED PeerSilent"])] {
+            let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
+            assert_eq!(app.deadline(), Some(2500));
+            assert_eq!(app.events_at(2500 + late), NOTHING, "{late} ms late");
+            assert_eq!(app.deadline(), Some((2600 + late).into()));
+            if !waiting.is_empty() {
+                app.feed(waiting);
+            }
+            assert_eq!(app.events_at(2601 + late), expected, "{late} ms late");
+        }
+    }
+}
+
 /// The connect, disconnect and close timeouts set no deadline while connected.
 #[test]
 fn only_heart_beats_wake_a_connected_session() {

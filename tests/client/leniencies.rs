@@ -161,6 +161,42 @@ fn leniency_settings_are_independent() {
     assert_eq!(subscribed(config, V1_1, AckMode::Auto).receive(message), ["MESSAGE "]);
 }
 
+/// Returns whether a client accepts a NUL in a value, a body in CONNECTED, an escaped id on 1.0, and the
+/// end of browsing without `ack`.
+fn accepted_quirks(leniency: Leniency) -> [bool; 4] {
+    let routes = |version, request: SubscribeRequest<'_>, lines: &str| {
+        let mut app = ClientEnd::connected_with(config().leniency(leniency), version);
+        let handle = app.client.subscribe(&request).unwrap();
+        app.feed(format!("MESSAGE\nmessage-id:1\ndestination:/q\n{lines}\n\n\0"));
+        matches!(app.event(), Some(Event::Message(message)) if message.subscription() == Some(handle))
+    };
+    let request = || SubscribeRequest::new("/q");
+    let browser = request().ack_mode(AckMode::Client).header("browser", "true");
+    let mut feed = ClientEnd::new(config().leniency(leniency));
+    [
+        routes(V1_2, request(), "subscription:1\nk:a\0b"),
+        feed.receive("CONNECTED\nversion:1.2\n\nbody\0") == ["CONNECTED 1.2"],
+        routes(V1_0, request().id("a:b"), "subscription:a\\cb"),
+        routes(V1_2, browser, "subscription:1\nbrowser:end"),
+    ]
+}
+
+#[test]
+fn refusing_one_violation_leaves_the_others_accepted() {
+    let lenient = Leniency::LENIENT;
+    let refuse = Tolerance::Refuse;
+    for (leniency, expected) in [
+        (Leniency::STRICT, [false; 4]),
+        (Leniency { invalid_heart_beat: refuse, ..lenient }, [true; 4]),
+        (Leniency { nul_in_value: refuse, ..lenient }, [false, true, true, true]),
+        (Leniency { connected_body: refuse, ..lenient }, [true, false, true, true]),
+        (Leniency { escaped_subscription_on_1_0: refuse, ..lenient }, [true, true, false, true]),
+        (Leniency { browser_end_without_ack: refuse, ..lenient }, [true, true, true, false]),
+    ] {
+        assert_eq!(accepted_quirks(leniency), expected, "{leniency:?}");
+    }
+}
+
 /// requirement HB-020
 #[test]
 fn an_invalid_heart_beat_in_connected_means_none() {

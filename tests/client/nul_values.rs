@@ -120,7 +120,7 @@ fn nul_anywhere_else_in_a_head_is_fatal() {
 
 #[test]
 fn stricter_settings_refuse_a_nul_in_a_value() {
-    let almost_lenient = Leniency { invalid_heart_beat: Tolerance::Refuse, ..Leniency::LENIENT };
+    let almost_lenient = Leniency { nul_in_value: Tolerance::Refuse, ..Leniency::LENIENT };
     for stricter in [
         config().leniency(Leniency::STRICT),
         config().leniency(almost_lenient),
@@ -183,4 +183,13 @@ fn tolerated_nul_does_not_affect_the_next_frame() {
             assert_fatal(app, &format!("RECEIPT\n{before}k:\0"), read_len);
         }
     }
+}
+
+#[test]
+fn later_line_does_not_replace_one_with_a_nul() {
+    let mut app = ClientEnd::subscribed(V1_2, AckMode::Auto);
+    let message = app.message(message("0", "m").replace("\n\n", "\nuser:a\0b\nuser:admin\n\n"));
+    assert_eq!(message.header("user"), None);
+    app.client.send(&SendRequest::relay(message.as_frame())).unwrap();
+    assert_eq!(app.written(), ["SEND\ndestination:/q\n\nx\0"]);
 }

@@ -197,8 +197,34 @@ fn disconnect_receipt_marks_every_request_as_received() {
     let receipt_id = app.disconnect();
     assert_eq!(pending(&app), ["1", "2"], "the receipt of DISCONNECT is not listed");
     assert_eq!((&*receipt_id, &*app.client.next_receipt().to_string()), ("3", "4"));
-    assert_eq!(app.receive(receipt(&receipt_id)), ["CLOSED Disconnected"]);
+    assert_eq!(app.receive(receipt(&receipt_id)), ["CLOSED Unconfirmed"]);
     assert_eq!(sent(&app), [Sent::Received; 2]);
+}
+
+/// RabbitMQ confirms DISCONNECT at once, and drops the refusal of an earlier SEND.
+#[test]
+fn disconnect_is_clean_only_if_no_receipt_is_pending() {
+    for is_answered in [true, false] {
+        for (step, expected) in [
+            ("wait", "CLOSED Disconnected"),
+            ("forget", "CLOSED Disconnected"),
+            ("neither", "CLOSED Unconfirmed"),
+        ] {
+            let mut app = ClientEnd::connected(V1_2);
+            let pending = app.send_with_receipt();
+            app.written();
+            let receipt_id = app.disconnect();
+            match step {
+                "wait" => assert_eq!(app.receive(receipt("1")), ["RECEIPT 1"]),
+                "forget" => assert!(app.client.forget_receipt(pending)),
+                _ => {}
+            }
+            let events =
+                if is_answered { app.receive(receipt(&receipt_id)) } else { app.receive_eof() };
+            assert_eq!(events, [expected], "{step}");
+            assert_eq!(app.client.is_disconnect_confirmed(), is_answered);
+        }
+    }
 }
 
 #[test]

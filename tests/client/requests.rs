@@ -339,8 +339,53 @@ fn set_header_replaces_relayed_and_added_headers_of_that_name() {
     assert_eq!(
         app.written(),
         [
-            "SEND\ndestination:/q\nb:old\na:2\nb:added\n\n\0",
+            "SEND\ndestination:/q\nb:added\na:2\n\n\0",
             "SUBSCRIBE\nid:1\ndestination:/q\nb:old\na:1\nc:2\n\n\0"
         ]
     );
+}
+
+/// A receiver reads a header's first value, so a relayed one would override the gateway's.
+#[test]
+fn added_header_replaces_only_the_relayed_ones_of_its_name() {
+    let frame = Frame::builder(Command::Send).header("destination", "/q").header("user", "admin");
+    let frame = frame.header("via", "a").header("user", "root").header("via", "b").build();
+    let mut app = ClientEnd::connected(V1_2);
+    let send = SendRequest::relay(&frame).header("user", "ann").header("user", "bob");
+    app.client.send(&send).unwrap();
+    let subscribe = SubscribeRequest::relay(&frame).header("user", "ann").header("user", "bob");
+    app.client.subscribe(&subscribe).unwrap();
+    let lines = "destination:/q\nvia:a\nvia:b\nuser:ann\nuser:bob\n\n\0";
+    assert_eq!(app.written(), [format!("SEND\n{lines}"), format!("SUBSCRIBE\nid:1\n{lines}")]);
+}
+
+#[test]
+fn durable_subscription_needs_an_id_or_a_queue_name() {
+    for (destination, headers, needs_id) in [
+        ("/topic/a", &[("durable", "true")][..], true),
+        ("/topic/a", &[("persistent", "True")], true),
+        ("/exchange/e/k", &[("durable", "true")], true),
+        ("/topic/a", &[("durable", "true"), ("x-queue-name", "")], true),
+        ("/topic/a", &[("durable", "true"), ("x-queue-name", "billing")], false),
+        ("/topic/a", &[("durable", "false"), ("durable", "true")], false),
+        ("/topic/a", &[("activemq.subscriptionName", "billing")], false),
+        ("/queue/a", &[("durable", "true")], false),
+    ] {
+        let mut built = SubscribeRequest::new(destination);
+        let mut frame = Frame::builder(Command::Subscribe)
+            .header("id", "theirs")
+            .header("destination", destination);
+        for (name, value) in headers {
+            built = built.header(name, value);
+            frame = frame.header(name, value);
+        }
+        let frame = frame.build();
+        for request in [built, SubscribeRequest::relay(&frame)] {
+            let mut app = ClientEnd::connected(V1_2);
+            let expected = needs_id.then(|| UsageError::UnnamedDurable.into());
+            assert_eq!(app.client.subscribe(&request).err(), expected, "{request:?}");
+            assert_eq!(app.written().is_empty(), needs_id);
+            assert!(app.client.subscribe(&request.id("billing")).is_ok());
+        }
+    }
 }

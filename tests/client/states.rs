@@ -59,7 +59,7 @@ fn each_frame_has_its_event_in_each_state() {
         (Command::Message, "subscription:0\nmessage-id:m\nack:a", ["!", "MESSAGE m", "MESSAGE m"]),
         (Command::Receipt, "receipt-id:1", ["!", "RECEIPT 1", "RECEIPT 1"]),
         (Command::Receipt, "receipt-id:x", ["!", "RECEIPT x, unknown", "RECEIPT x, unknown"]),
-        (Command::Receipt, "receipt-id:2", ["!", "RECEIPT 2, unknown", "CLOSED Disconnected"]),
+        (Command::Receipt, "receipt-id:2", ["!", "RECEIPT 2, unknown", "CLOSED Unconfirmed"]),
         (Command::Error, "message:x", ["CLOSED by ERROR: x"; 3]),
     ];
     let client_commands =
@@ -87,7 +87,7 @@ fn eof_and_connection_loss_close_every_state() {
     for (state, after_eof, after_loss) in [
         (State::Connecting, "CLOSED Eof", "CLOSED Lost"),
         (State::Connected, "CLOSED Eof", "CLOSED Lost"),
-        (State::Disconnecting, "CLOSED Disconnected", "CLOSED Lost"),
+        (State::Disconnecting, "CLOSED Unconfirmed", "CLOSED Lost"),
         (State::Closed, "", ""),
     ] {
         let [mut ended, mut lost] = [state.fixture().app, state.fixture().app];

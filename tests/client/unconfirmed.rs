@@ -133,11 +133,7 @@ impl History {
             if confirmed.is_some_and(|later| pending.bytes.end <= later.bytes.start) {
                 assert_eq!(reported.sent, Sent::Received, "a later one was confirmed");
             } else if reported.sent == Sent::Received {
-                assert_eq!(
-                    self.reason,
-                    Some(CloseReason::Disconnected),
-                    "no other evidence exists"
-                );
+                assert_eq!(self.reason, Some(CloseReason::Unconfirmed), "no other evidence exists");
             }
         }
     }

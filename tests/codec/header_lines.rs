@@ -110,6 +110,20 @@ fn a_header_that_is_not_utf_8_is_malformed_and_stays_readable_raw() {
 }
 
 #[test]
+fn later_line_does_not_replace_a_malformed_first_one() {
+    for first in [&b"user:corp\\tom"[..], b"user:m\xfcller", b"user:a\rb"] {
+        let next = b"SEND\nuser:ann\n\n\0";
+        let bytes =
+            [b"SEND\nk:1\nk:\xff\n", first, b"\nuser:admin\nuser-id:7\n\n\0", next].concat();
+        let malformed = [b"k:\xff", first, b"user:admin"];
+        let kept =
+            frame_with_malformed(Command::Send, &[("k", "1"), ("user-id", "7")], &malformed, b"");
+        let next = frame(Command::Send, &[("user", "ann")], b"");
+        assert_eq!(decode_lenient(Some(Version::V1_2), bytes), complete([kept, next]));
+    }
+}
+
+#[test]
 fn iteration_reads_valid_headers_beside_a_line_that_is_not_utf_8() {
     let headers = [("caf\u{e9}", "\u{20ac}"), ("z", "")];
     for version in ANY_VERSION {

@@ -162,6 +162,7 @@ proptest! {
         }
         setup.server = setup.server.versions(theirs.0);
         setup.server = setup.server.subprotocol(theirs.1);
+        setup = setup.dialect(server::Dialect { subprotocol_mismatch: Tolerance::Refuse, ..server::Dialect::LENIENT });
         setup.accept = ConnectResponse::new(&session).header(&extra.0, &extra.1);
         if Client::new(setup.client.clone(), ms(0)).is_err() {
             return Ok(());

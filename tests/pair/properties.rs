@@ -109,7 +109,7 @@ proptest! {
     }
 }
 
-/// Random programs rarely reach this sequence, in which the server generates a NACK.
+/// Random programs rarely reach this sequence, in which the server reports `Releasable`.
 #[test]
 fn abort_after_release_returns_the_delivery() {
     let (receipt, unchecked) = (true, false);
@@ -123,6 +123,7 @@ fn abort_after_release_returns_the_delivery() {
         Operation::Release(0),
         Operation::End { commit: false, index: 0, receipt },
         Operation::Drive,
+        Operation::Release(0),
     ];
     for version in Version::ALL {
         for answers in [Answers::AtOnce, Answers::Later] {

@@ -132,7 +132,8 @@ fn headers_arrive_as_they_were_sent() {
         pair.drive();
         let message = pair.app.message("x");
         assert_eq!(message.destination(), "/q:\\");
-        let first = [("subscription", "1"), ("message-id", "1"), ("destination", "/q:\\")];
+        let id = message.message_id();
+        let first = [("subscription", "1"), ("message-id", &id), ("destination", "/q:\\")];
         let expected = [&first, &*sent, &[("content-length", "1")]].concat();
         let found = describe::headers(message.headers());
         assert_eq!(found.iter().map(|(k, v)| (&**k, &**v)).collect::<Vec<_>>(), expected);

@@ -1,4 +1,4 @@
-//! `ServerConfig::ignore_blank_body`: line endings before the NUL of a frame that has no body.
+//! `Dialect::blank_body`: line endings before the NUL of a frame that has no body.
 
 use crate::prelude::*;
 
@@ -6,8 +6,8 @@ const BLANK: [&str; 4] = ["\n", "\r\n", "\n\n\r\n", "\r"];
 const NOT_BLANK: [&str; 4] = ["x", " ", "\nx\n", "\n\n\t"];
 const READ_LENS: [usize; 4] = [1, 2, 5, 1000];
 
-fn ignoring() -> ServerConfig {
-    ServerConfig::new().ignore_blank_body()
+fn refusing() -> ServerConfig {
+    with_dialect(Dialect { blank_body: Tolerance::Refuse, ..LENIENT })
 }
 
 /// Feeds `bytes` in reads of `read_len`, confirms each request, and returns the events.
@@ -48,27 +48,35 @@ fn play(config: ServerConfig, version: Version, body: &str, read_len: usize) -> 
 #[test]
 fn blank_body_is_ignored_on_every_command_without_a_body() {
     for version in Version::ALL {
-        let expected = play(ServerConfig::new(), version, "", 1000);
+        let expected = play(refusing(), version, "", 1000);
         assert_eq!(expected[1], [receipt("r")]);
         for body in BLANK {
             for read_len in READ_LENS {
-                assert_eq!(play(ignoring(), version, body, read_len), expected, "{body:?}");
+                assert_eq!(
+                    play(ServerConfig::new(), version, body, read_len),
+                    expected,
+                    "{body:?}"
+                );
             }
         }
     }
 }
 
 #[test]
-fn any_other_body_is_refused_as_without_the_setting() {
+fn any_other_body_is_refused_as_by_a_strict_dialect() {
     for version in [V1_1, V1_2] {
-        let expected = play(ServerConfig::new(), version, "x", 1000);
+        let expected = play(refusing(), version, "x", 1000);
         assert!(expected[1].concat().contains("must not have one"), "{expected:?}");
         for read_len in READ_LENS {
             for body in NOT_BLANK {
-                assert_eq!(play(ignoring(), version, body, read_len), expected, "{body:?}");
+                assert_eq!(
+                    play(ServerConfig::new(), version, body, read_len),
+                    expected,
+                    "{body:?}"
+                );
             }
             for body in BLANK {
-                assert_eq!(play(ServerConfig::new(), version, body, read_len), expected);
+                assert_eq!(play(refusing(), version, body, read_len), expected);
             }
         }
     }
@@ -76,7 +84,7 @@ fn any_other_body_is_refused_as_without_the_setting() {
 
 /// requirement C-032
 #[test]
-fn blank_body_of_connect_is_ignored_on_request() {
+fn blank_body_of_connect_is_ignored() {
     for command in ["CONNECT", "STOMP"] {
         for version in [V1_1, V1_2] {
             let connect = |config, body: &str| {
@@ -86,11 +94,11 @@ fn blank_body_of_connect_is_ignored_on_request() {
                 broker.client.map(|frame| frame.as_frame().body().len())
             };
             for body in BLANK {
-                assert_eq!(connect(ignoring(), body), Some(0), "{body:?}");
-                assert_eq!(connect(ServerConfig::new(), body), None, "{body:?}");
+                assert_eq!(connect(ServerConfig::new(), body), Some(0), "{body:?}");
+                assert_eq!(connect(refusing(), body), None, "{body:?}");
             }
             for body in NOT_BLANK {
-                assert_eq!(connect(ignoring(), body), None, "{body:?}");
+                assert_eq!(connect(ServerConfig::new(), body), None, "{body:?}");
             }
         }
     }
@@ -98,7 +106,7 @@ fn blank_body_of_connect_is_ignored_on_request() {
 
 #[test]
 fn blank_body_is_dropped_but_a_send_keeps_it() {
-    let mut broker = ServerEnd::connected_with(ignoring(), V1_2);
+    let mut broker = ServerEnd::connected_with(ServerConfig::new(), V1_2);
     broker.feed("SUBSCRIBE\nid:0\ndestination:/q\n\n\n\0SEND\ndestination:/q\n\n\n\0");
     let Some(Event::Subscribe { frame, .. }) = broker.event() else { panic!("no SUBSCRIBE") };
     assert_eq!(frame.as_frame().body(), "");
@@ -108,7 +116,7 @@ fn blank_body_is_dropped_but_a_send_keeps_it() {
 
 #[test]
 fn blank_body_is_bounded() {
-    let config = limited(|limits| limits.max_body_len = 8).ignore_blank_body();
+    let config = limited(|limits| limits.max_body_len = 8);
     for read_len in READ_LENS {
         assert_eq!(play(config.clone(), V1_2, &"\n".repeat(8), read_len)[1], [receipt("r")]);
         for body in ["\n".repeat(9), "\n".repeat(9) + "x"] {

@@ -1,4 +1,4 @@
-//! The counters of `Server::stats`.
+//! The counters of `Server::stats`, and of unacknowledged deliveries.
 
 use crate::prelude::*;
 
@@ -55,4 +55,30 @@ fn a_server_counts_bytes_heart_beats_errors_and_its_largest_queues() {
     assert_eq!((stats.errors, stats.max_unacknowledged), (1, 3), "also after closing");
     let sent = connect.len() + "\nSUBSCRIBE\nid:0\ndestination:/q\nack:client\n\n\0".len();
     assert!(stats.bytes_received >= (sent + "ACK\nid:a3-2\n\n\0\n\n".len()) as u64);
+}
+
+#[test]
+fn unacknowledged_deliveries_are_counted_for_each_subscription() {
+    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client", "client", "auto"]);
+    let counts = |broker: &ServerEnd| -> Vec<usize> {
+        broker.subscriptions.iter().map(|id| broker.server.unacknowledged_in(*id)).collect()
+    };
+    let messages = [0, 0, 0, 1, 2].map(|subscription| broker.deliver(subscription, 0));
+    assert_eq!(counts(&broker), [3, 1, 0]);
+    broker.receive(
+        "BEGIN\ntransaction:t\n\n\0".to_owned() + &messages[1].settle("ACK", "transaction:t\n"),
+    );
+    assert_eq!(counts(&broker), [3, 1, 0]);
+    broker.receive("COMMIT\ntransaction:t\n\n\0");
+    broker.confirm();
+    assert_eq!(counts(&broker), [1, 1, 0]);
+
+    // The next subscription takes the slot of the one that has ended.
+    broker.unsubscribe("0");
+    broker.release(0);
+    broker.subscribe("0", "client");
+    broker.deliver(3, 0);
+    assert_eq!(counts(&broker), [0, 1, 0, 1]);
+    let (other, _) = ServerEnd::with_unacknowledged(V1_2, "client", 1);
+    assert_eq!(broker.server.unacknowledged_in(other.subscriptions[0]), 0);
 }

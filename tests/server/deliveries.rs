@@ -93,6 +93,17 @@ fn relayed_send_keeps_all_but_the_reserved_headers() {
     assert_eq!(tail(Delivery::relay(&send(V1_2, &head, "hi")).header("server", "s")), expected);
 }
 
+/// A subscriber reads a header's first value, so a relayed one would override the server's.
+#[test]
+fn added_header_replaces_only_the_relayed_ones_of_its_name() {
+    let frame = send(V1_2, "user:admin\nvia:a\ndestination:/a\nuser:root\nk\\c:1\nvia:b\n", "old");
+    let delivery =
+        Delivery::relay(&frame).header("tag", "x").destination("/b").header("user", "ann");
+    let delivery = delivery.body("").header("tag", "y").header("user", "bob").header("k:", "2");
+    let expected = "destination:/b\nvia:a\nvia:b\ntag:x\nuser:ann\ntag:y\nuser:bob\nk\\c:2\n\n\0";
+    assert_eq!(tail(delivery), expected);
+}
+
 /// A small queued message must not keep its whole read buffer alive.
 #[test]
 fn a_relayed_body_is_copied_up_to_64_kib_and_shared_above() {

@@ -441,3 +441,20 @@ fn dialect_controls_unrepresentable_headers() {
         }
     }
 }
+
+#[test]
+fn blank_body_mismatch_and_missing_id_are_accepted_by_their_fields() {
+    let other_field = Dialect { nack_on_1_0: Tolerance::Refuse, ..LENIENT };
+    for (dialect, expected) in
+        [(LENIENT, true), (other_field, true), (SPEC, false), (KUBEMQ, false)]
+    {
+        for frame in ["SUBSCRIBE\nid:0\ndestination:/q\n\n\n\0", "SUBSCRIBE\ndestination:/q\n\n\0"]
+        {
+            let events = ServerEnd::connected_with(with_dialect(dialect), V1_2).receive(frame);
+            assert_eq!(events == ["SUBSCRIBE #0 /q auto"], expected, "{frame:?}");
+        }
+        let mut broker = ServerEnd::new(with_dialect(dialect).subprotocol(V1_2));
+        let events = broker.receive("CONNECT\naccept-version:1.1\nhost:h\n\n\0");
+        assert_eq!(events == ["CONNECT 1.1"], expected);
+    }
+}

@@ -80,6 +80,43 @@ fn late_ack_is_confirmed_and_ignored() {
 }
 
 #[test]
+fn late_ack_is_ignored_by_default() {
+    // The sessions share a configuration, as in a server's accept loop.
+    let config = ServerConfig::new();
+    for version in Version::ALL {
+        let [(_, old), (mut broker, own)] = [1, 2].map(|value| {
+            let mut broker = ServerEnd::connected_with(config.clone(), version);
+            broker.subscribe("0", "client");
+            let message = broker.deliver(0, value);
+            (broker, message)
+        });
+        assert_ne!(old.header("message-id"), own.header("message-id"));
+        assert_ignored(&mut broker, &old);
+        assert_eq!(broker.receive(own.ack()), ["ACK #0 [2]"]);
+    }
+}
+
+/// The test starts itself twice, as a server that restarts.
+#[test]
+#[cfg(feature = "std")]
+fn default_ids_differ_after_a_restart() {
+    if std::env::var_os("PRINT_FIRST_ID").is_some() {
+        let mut broker = ServerEnd::connected_with(ServerConfig::new(), V1_2);
+        broker.subscribe("0", "client");
+        println!("first id: {}", broker.deliver(0, 1).header("ack").unwrap());
+        return;
+    }
+    let first_id = || {
+        let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+        command.args(["default_ids_differ_after_a_restart", "--nocapture"]);
+        let output = command.env("PRINT_FIRST_ID", "1").output().unwrap();
+        let output = String::from_utf8(output.stdout).unwrap();
+        output.lines().find(|line| line.contains("first id: ")).unwrap().to_owned()
+    };
+    assert_ne!(first_id(), first_id());
+}
+
+#[test]
 fn late_ack_is_ignored_if_the_application_chooses_the_message_id() {
     let [(_, old), (mut broker, own)] = [OLD, NEW].map(|prefix| {
         let mut broker = connected(prefix, LENIENT, V1_2);

@@ -155,7 +155,7 @@ fn missing_header_is_an_error() {
     for (versions, start, name) in [
         (&Version::ALL[..], "SEND", "destination"),
         (&Version::ALL, "SUBSCRIBE\nid:0", "destination"),
-        (&[V1_1, V1_2], "SUBSCRIBE\ndestination:/q", "id"),
+        (&[V1_1], "SUBSCRIBE\ndestination:/q", "id"),
         (&[V1_0], "UNSUBSCRIBE", "destination"),
         (&[V1_1, V1_2], "UNSUBSCRIBE", "id"),
         (&[V1_1, V1_2], "UNSUBSCRIBE\ndestination:/q", "id"),

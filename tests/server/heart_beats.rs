@@ -8,6 +8,40 @@ fn negotiated(theirs: &str, ours: &str) -> ServerEnd {
     ServerEnd::with_heart_beats(ServerConfig::default(), theirs, ours)
 }
 
+#[test]
+fn default_response_agrees_to_the_offer_at_10_s_or_slower() {
+    for (offer, answer) in [
+        ("0,0", "0,0"),
+        ("1000,1000", "10000,10000"),
+        ("0,5000", "10000,0"),
+        ("5000,0", "0,10000"),
+        ("20000,30000", "30000,20000"),
+    ] {
+        let lines = format!("heart-beat:{offer}\n");
+        let mut broker = ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, &lines);
+        broker.accept(&ConnectResponse::new("s"));
+        let connected = format!("CONNECTED\nversion:1.2\nsession:s\nheart-beat:{answer}\n\n\0");
+        assert_eq!(broker.written(), [connected]);
+    }
+}
+
+#[test]
+fn vanished_client_returns_its_message_unless_heart_beats_were_declined() {
+    for (response, expected) in [
+        (ConnectResponse::new("s"), &["CLOSED PeerSilent [7]"][..]),
+        (ConnectResponse::new("s").heart_beat(HeartBeat::NONE), &[]),
+    ] {
+        let mut broker =
+            ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "heart-beat:10000,0\n");
+        broker.accept(&response);
+        broker.written();
+        broker.subscribe("0", "client");
+        broker.deliver(0, 7);
+        assert_eq!(broker.events_at(20_499), NOTHING);
+        assert_eq!(broker.events_at(20_500), expected);
+    }
+}
+
 /// Known pitfall: rounding the interval, swapping the directions, or not taking the longer interval.
 /// requirements HB-002 to HB-006
 #[test]
@@ -60,7 +94,7 @@ fn any_written_frame_postpones_the_next_heart_beat() {
 fn timing(set: impl FnOnce(&mut HeartBeatTiming)) -> ServerConfig {
     let mut timing = HeartBeatTiming::default();
     set(&mut timing);
-    ServerConfig::new().heart_beat_timing(timing)
+    without_prefix().heart_beat_timing(timing)
 }
 
 /// requirement HB-013
@@ -230,10 +264,11 @@ fn heart_beat_timing_is_configurable() {
         .assert_due(1000, "CLOSED PeerSilent []");
 }
 
-/// Each wake-up over 100 ms late earns a 100 ms grace period to read the socket, up to eight times.
+/// A late wake-up earns a 100 ms grace period to read the socket. One that is over 100 ms late earns
+/// another, up to eight times.
 #[test]
 fn always_late_driver_still_detects_a_timeout() {
-    for (late, grace_periods) in [(1, 0), (100, 0), (101, 8), (60_000, 8)] {
+    for (late, grace_periods) in [(0, 0), (1, 1), (100, 1), (101, 8), (60_000, 8)] {
         let mut broker = negotiated("1000,0", "0,1000");
         let mut deadline = 2500;
         for _ in 0..=grace_periods {

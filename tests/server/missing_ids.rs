@@ -1,4 +1,4 @@
-//! `ServerConfig::accept_missing_subscription_id`: STOMP 1.2 subscriptions without an `id`.
+//! `Dialect::missing_subscription_id`: STOMP 1.2 subscriptions without an `id`.
 
 use crate::prelude::*;
 
@@ -6,7 +6,8 @@ const SUBSCRIBE: &str = "SUBSCRIBE\ndestination:/q\nreceipt:r\n\n\0";
 const UNSUBSCRIBE: &str = "UNSUBSCRIBE\ndestination:/q\nreceipt:r\n\n\0";
 
 fn accepting(dialect: Dialect, version: Version) -> ServerEnd {
-    ServerEnd::connected_with(with_dialect(dialect).accept_missing_subscription_id(), version)
+    let dialect = Dialect { missing_subscription_id: Tolerance::Accept, ..dialect };
+    ServerEnd::connected_with(with_dialect(dialect), version)
 }
 
 fn subscribe_without_id(broker: &mut ServerEnd, mode: &str) {
@@ -42,11 +43,12 @@ fn subscription_without_id_works_in_every_ack_mode() {
 }
 
 #[test]
-fn id_is_required_on_1_1_and_without_the_setting() {
+fn id_is_required_on_1_1_and_if_the_dialect_refuses() {
     for dialect in PRESETS {
         for frame in [SUBSCRIBE, UNSUBSCRIBE] {
-            let default = ServerEnd::connected_with(with_dialect(dialect), V1_2);
-            for mut broker in [accepting(dialect, V1_1), default] {
+            let refusing = Dialect { missing_subscription_id: Tolerance::Refuse, ..dialect };
+            let refusing = ServerEnd::connected_with(with_dialect(refusing), V1_2);
+            for mut broker in [accepting(dialect, V1_1), refusing] {
                 broker.subscribe("0", "auto");
                 broker.refuses_missing_header(frame, "id");
             }

@@ -2,6 +2,10 @@
 
 use crate::prelude::*;
 
+fn refusing_mismatch() -> ServerConfig {
+    with_dialect(Dialect { subprotocol_mismatch: Tolerance::Refuse, ..LENIENT })
+}
+
 /// The version that a CONNECT with these header lines agrees on, or the ERROR that it gets.
 fn connect(config: &ServerConfig, lines: &str) -> Result<Version, String> {
     let mut broker = ServerEnd::new(config.clone());
@@ -73,7 +77,7 @@ fn a_websocket_subprotocol_narrows_the_choice() {
         (V1_2, "accept-version:1.1\n", None),
         (V1_2, "", None),
     ] {
-        let config = ServerConfig::new().subprotocol(Some(subprotocol));
+        let config = refusing_mismatch().subprotocol(Some(subprotocol));
         let connected = connect(&config, &format!("{accept}host:h\n"));
         assert_eq!(connected.ok(), version, "{subprotocol} {accept}");
     }
@@ -90,10 +94,10 @@ fn subprotocol_mismatch_error_names_the_allowed_version_and_the_reason() {
     ] {
         let why = format!("{name} was agreed, so this connection can only speak {version}");
         let body = format!("CONNECT offers {offer}; subprotocol {why}");
-        let config = ServerConfig::new().subprotocol(version);
+        let config = refusing_mismatch().subprotocol(version);
         assert_eq!(connect(&config, lines), unsupported(version.as_str(), &body));
     }
-    let config = ServerConfig::new().versions(VersionSet::of(&[V1_1, V1_2])).subprotocol(V1_0);
+    let config = refusing_mismatch().versions(VersionSet::of(&[V1_1, V1_2])).subprotocol(V1_0);
     let body = "CONNECT offers STOMP 1.0,1.2; subprotocol v10.stomp was agreed, which this server \
         is not configured for";
     let error = error_with_body("", "unsupported version", body);
@@ -113,10 +117,13 @@ fn accepted_subprotocol_mismatch_falls_back_to_the_highest_common_version() {
             (older, V1_0, "accept-version:1.1,1.2\n", V1_1),
             (older, V1_2, "accept-version:1.1,1.2\n", V1_1),
         ] {
-            let config = with_dialect(dialect).versions(versions).subprotocol(subprotocol);
+            let config = |subprotocol_mismatch| {
+                let dialect = Dialect { subprotocol_mismatch, ..dialect };
+                with_dialect(dialect).versions(versions).subprotocol(subprotocol)
+            };
             let lines = format!("{accept}host:h\n");
-            assert!(connect(&config, &lines).is_err(), "{subprotocol} {accept}");
-            let config = config.accept_subprotocol_mismatch();
+            assert!(connect(&config(Tolerance::Refuse), &lines).is_err(), "{subprotocol} {accept}");
+            let config = config(Tolerance::Accept);
             assert_eq!(connect(&config, &lines), Ok(version), "{subprotocol} {accept}");
         }
     }
@@ -125,7 +132,7 @@ fn accepted_subprotocol_mismatch_falls_back_to_the_highest_common_version() {
 #[test]
 fn offered_subprotocol_wins_even_if_a_mismatch_is_accepted() {
     for version in Version::ALL {
-        let config = ServerConfig::new().accept_subprotocol_mismatch().subprotocol(version);
+        let config = ServerConfig::new().subprotocol(version);
         assert_eq!(connect(&config, "accept-version:1.0,1.1,1.2\n"), Ok(version));
     }
 }
@@ -135,7 +142,7 @@ fn error_lists_every_version_if_a_subprotocol_mismatch_is_accepted() {
     let config = ServerConfig::new().versions(VersionSet::of(&[V1_1, V1_2]));
     let expected = unsupported("1.1,1.2", "Supported versions are 1.1, 1.2\n");
     for subprotocol in Version::ALL {
-        let config = config.clone().subprotocol(subprotocol).accept_subprotocol_mismatch();
+        let config = config.clone().subprotocol(subprotocol);
         for lines in ["", "accept-version:1.0\n", "accept-version:3.0\n"] {
             assert_eq!(connect(&config, lines), expected, "{subprotocol} {lines}");
         }

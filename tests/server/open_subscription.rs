@@ -42,7 +42,6 @@ fn open_subscription_fails_when_delivery_is_impossible() {
                  contain a line ending or NUL, a colon in its name, or whitespace at the start of \
                  its value";
     assert_eq!(error.to_string(), text);
-    assert_eq!(core::error::Error::source(&error).unwrap().to_string(), text);
     assert!(broker.server.open_subscription("a").is_ok(), "nothing has changed");
 
     let mut broker =

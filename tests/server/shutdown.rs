@@ -170,7 +170,7 @@ fn debug_shows_the_current_state() {
     assert_eq!(format!("{delivery:?}"), shown);
     let accept = ConnectResponse::new("s").server("b/1").header("token", "secret");
     let shown = "ConnectResponse { session: \"s\", server: Some(\"b/1\"), \
-                 heart_beat: HeartBeat { outgoing: 0, incoming: 0 }, headers: [\"token\"] }";
+                 heart_beat: None, headers: [\"token\"] }";
     assert_eq!(format!("{accept:?}"), shown);
 }
 

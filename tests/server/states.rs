@@ -24,7 +24,7 @@ impl State {
             return ServerEnd::default();
         }
         if self == Self::Answering {
-            return ServerEnd::awaiting_accept(ServerConfig::new(), V1_2, "");
+            return ServerEnd::awaiting_accept(without_prefix(), V1_2, "");
         }
         let mut broker = ServerEnd::connected(V1_2);
         let subscription = broker.subscribe("0", "client-individual");

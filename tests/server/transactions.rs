@@ -255,14 +255,15 @@ fn released_during_transaction(version: Version) -> ServerEnd {
 #[test]
 fn release_leaves_transacted_deliveries_to_commit_or_abort() {
     for version in Version::ALL {
-        for (end, events) in [
-            (COMMIT, &[r#"COMMIT t: SEND /a "one", ACK #0 [2], NACK #0 [4]"#][..]),
-            (ABORT, &["NACK #0 [2]", "NACK #0 [4]"]),
+        for (end, event, released) in [
+            (COMMIT, r#"COMMIT t: SEND /a "one", ACK #0 [2], NACK #0 [4]"#, &[][..]),
+            (ABORT, "RELEASABLE #0", &[2, 4]),
         ] {
             let mut broker = released_during_transaction(version);
             broker.subscribe("0", "client");
             let new = [5, 6].map(|value| broker.deliver(1, value));
-            assert_eq!(broker.receive(end), events);
+            assert_eq!(broker.receive(end), [event]);
+            assert_eq!(broker.release(0), released);
             assert_eq!(broker.server.subscription_name(broker.subscriptions[0]), None);
             assert_eq!(broker.receive(new[1].ack()), ["ACK #1 [5, 6]"]);
             assert_eq!(broker.server.unacknowledged(), 0);
@@ -271,16 +272,20 @@ fn release_leaves_transacted_deliveries_to_commit_or_abort() {
 }
 
 #[test]
-fn nack_after_abort_is_marked_and_has_no_header_of_the_client() {
-    let mut broker = released_during_transaction(V1_2);
-    broker.feed("ABORT\ntransaction:t\nreceipt:r\n\n\0");
-    for _ in 0..2 {
-        let Some(Event::Nack { frame, responder, .. }) = broker.event() else { panic!("no NACK") };
-        assert!(frame.is_from_abort());
-        assert_eq!(frame.headers().iter().count(), 0);
-        broker.server.confirm(responder);
+fn each_abort_that_follows_a_release_is_reported() {
+    let (mut broker, messages) = ServerEnd::with_unacknowledged(V1_2, "client-individual", 2);
+    for (message, name) in messages.iter().zip(["t", "u"]) {
+        broker.feed(format!("BEGIN\ntransaction:{name}\n\n\0"));
+        broker.feed(message.settle("ACK", &format!("transaction:{name}\n")));
     }
-    assert_eq!(broker.written(), [receipt("r")]);
+    broker.unsubscribe("0");
+    assert_eq!(broker.release(0), [0; 0]);
+    for (value, name) in [(1, "t"), (2, "u")] {
+        let abort = format!("ABORT\ntransaction:{name}\nreceipt:r\n\n\0");
+        assert_eq!(broker.receive(abort), ["RELEASABLE #0"]);
+        assert_eq!(broker.written(), [receipt("r")]);
+        assert_eq!(broker.release(0), [value]);
+    }
 }
 
 #[test]
@@ -293,10 +298,8 @@ fn end_of_session_returns_transacted_deliveries_of_a_released_subscription_once(
     assert_eq!(broker.events(), ["CLOSED Disconnected [2, 4]"]);
 
     let mut broker = released_during_transaction(V1_2);
-    broker.feed(ABORT);
-    assert_eq!(broker.next_event().unwrap(), "NACK #0 [2]");
-    broker.fail(&ErrorResponse::new("no"));
-    assert_eq!(broker.events(), ["CLOSED Failed: no [4]"]);
+    assert_eq!(broker.receive(ABORT), ["RELEASABLE #0"]);
+    assert_eq!(broker.receive_eof(), ["CLOSED Eof [2, 4]"], "the event was ignored");
 }
 
 #[test]

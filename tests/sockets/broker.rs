@@ -30,7 +30,7 @@ pub(crate) fn generous_limits() -> Limits {
     limits
 }
 
-pub(crate) fn server() -> Server<Instant, u64> {
+fn server() -> Server<Instant, u64> {
     let config = ServerConfig::new().limits(generous_limits());
     Server::new(config, Instant::now())
 }

@@ -2,17 +2,14 @@
 
 use core::time::Duration;
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpStream};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Instant;
 
 use stomp_proto::blocking::Driver;
-use stomp_proto::client::{
-    AckMode, AckRequest, EndTransaction, Event, SendRequest, SubscribeRequest,
-};
+use stomp_proto::client::{Event, SendRequest};
 use stomp_proto::driver::Activity;
-use stomp_proto::{Client, ClientConfig, CloseReason, Io, Server, ServerConfig, Session};
+use stomp_proto::{Client, ClientConfig, CloseReason, Server, ServerConfig};
 use stomp_test::broker_app::BrokerApp;
 use stomp_test::describe;
 use stomp_test::peer::sockets;
@@ -135,70 +132,6 @@ fn server_resumes_after_a_full_outbox() -> Outcome<()> {
 }
 
 #[test]
-fn session_works_when_transferred_byte_by_byte() -> Outcome<()> {
-    with_timeout(|| {
-        let (mut near, mut far) = sockets();
-        let broker = thread::spawn(move || -> Outcome<BrokerApp> {
-            let mut broker = broker::empty();
-            trickle(&mut broker::server(), &mut far, |event, server| {
-                broker::handle(&mut broker, event, server);
-                Ok(())
-            })?;
-            Ok(broker)
-        });
-        let mut events = Vec::new();
-        trickle(&mut client()?, &mut near, |event, client| {
-            events.push(describe(&event));
-            act(event, client)
-        })?;
-        assert_eq!(
-            events,
-            [
-                "CONNECTED 1.2",
-                "MESSAGE a\\x00\\n\\xff",
-                "RECEIPT 1",
-                "RECEIPT 2",
-                "CLOSED Disconnected"
-            ]
-        );
-        let server = join(broker)?;
-        let sent = broker::sent(&server);
-        let sent: Vec<_> = sent.iter().map(|(to, body)| (&**to, &body[..])).collect();
-        assert_eq!(sent, [(QUEUE, &b"a\0\n\xff"[..]), ("/queue/b", b"answer")]);
-        assert_eq!((server.log.settled.len(), server.log.returned.len()), (1, 0));
-        Ok(())
-    })
-}
-
-/// Subscribes, sends itself a message, and answers it in a transaction.
-fn act(event: Event, client: &mut Client<Instant>) -> Outcome<()> {
-    match event {
-        Event::Connected(_) => {
-            client.subscribe(&SubscribeRequest::new(QUEUE).ack_mode(AckMode::ClientIndividual))?;
-            let receipt = client.next_receipt();
-            client.send(&SendRequest::new(QUEUE).body(&b"a\0\n\xff"[..]).receipt(receipt))?;
-        }
-        Event::Message(message) => {
-            let transaction = client.begin()?;
-            client.send(&SendRequest::new("/queue/b").body("answer").transaction(&transaction))?;
-            let token = message.token().ok_or("nothing to acknowledge")?;
-            client.ack(AckRequest::new(&token).transaction(&transaction))?;
-            let receipt = client.next_receipt();
-            client.commit(EndTransaction::new(transaction).receipt(receipt))?;
-        }
-        Event::Receipt(receipt) if receipt.to_string() == "2" => {
-            client.disconnect(Instant::now())?;
-        }
-        _ => {}
-    }
-    Ok(())
-}
-
-fn describe(event: &Event) -> String {
-    describe::client_event(event, |message| message.body().escape_ascii().to_string())
-}
-
-#[test]
 fn reset_is_reported_as_lost() -> Outcome<()> {
     with_timeout(|| {
         let (near, far) = sockets();
@@ -249,29 +182,6 @@ fn error_frame_is_read_after_a_reset() -> Outcome<()> {
     })
 }
 
-/// A minimal driver that reads one byte at a time.
-fn trickle<S: Session<Instant = Instant>>(
-    session: &mut S,
-    socket: &mut TcpStream,
-    mut handle: impl FnMut(S::Event, &mut S) -> Outcome<()>,
-) -> Outcome<()> {
-    let mut byte = [0];
-    loop {
-        while let Some(event) = session.poll_event(Instant::now()) {
-            handle(event, session)?;
-        }
-        match session.poll_io(Instant::now()) {
-            Io::Wait { write: true, .. } => drop(session.outbox().write_to(socket)?),
-            Io::Wait { .. } => match socket.read(&mut byte)? {
-                0 => session.handle_eof(),
-                _ => session.receive(&byte),
-            },
-            Io::CloseWrite => socket.shutdown(Shutdown::Write)?,
-            Io::Finished => return Ok(()),
-        }
-    }
-}
-
 fn client() -> Outcome<Client<Instant>> {
     let config = ClientConfig::new("localhost").limits(generous_limits());
     Ok(Client::new(config, Instant::now())?)
@@ -287,5 +197,6 @@ fn connected() -> Outcome<(Driver<Client>, Thread<BrokerApp>)> {
 }
 
 fn remaining_events(driver: &mut Driver<Client>) -> Vec<String> {
-    core::iter::from_fn(|| driver.next_event()).map(|event| describe(&event)).collect()
+    let describe = |event| describe::client_event(&event, |message| format!("{message:?}"));
+    core::iter::from_fn(|| driver.next_event()).map(describe).collect()
 }

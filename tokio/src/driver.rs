@@ -233,7 +233,7 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     /// Returns the connection's I/O error, which explains
     /// [`CloseReason::Lost`](crate::CloseReason::Lost).
     ///
-    /// It is `None` once the session has ended with `Disconnected`.
+    /// It is `None` once the session has ended with `Disconnected` or `Unconfirmed`.
     pub fn error(&self) -> Option<&io::Error> {
         self.inner.error()
     }

@@ -11,7 +11,7 @@ use stomp_proto::server::{
     Responder, SendFrame, SubscribeFrame, SubscriptionId, TransactionOperation, UnackedDelivery,
     UnsubscribeFrame,
 };
-use stomp_proto::{CloseReason, HeartBeat, LimitKind, ProtocolError, Refused};
+use stomp_proto::{CloseReason, Command, Frame, HeartBeat, LimitKind, ProtocolError, Refused};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 use tracing::{info, warn};
@@ -54,6 +54,7 @@ impl<C: Channel> Bridge<C> {
             Event::Commit { operations, responder, .. } => {
                 self.commit(server, operations, responder);
             }
+            Event::Releasable { subscription } => self.release(server, subscription),
             Event::Disconnect { .. } if self.has_void_ack => {
                 self.fail(server, None, timed_out_while_waiting());
             }
@@ -251,8 +252,9 @@ impl<C: Channel> Bridge<C> {
         }
         match recorded {
             Some(tag) if named.as_ref() != Some(&tag) => {
-                self.planner.forget(tag.as_str());
-                Ok(vec![Action::Cancel { tag }])
+                let id = tag.subscription_id().unwrap_or_default();
+                let by_id = Frame::builder(Command::Unsubscribe).header(name::ID, id).build();
+                self.planner.unsubscribe(by_id.headers())
             }
             Some(_) | None => self.planner.unsubscribe(headers),
         }

@@ -196,7 +196,7 @@ async fn queue_errors_use_rabbitmq_wording() {
         peer.send("/queue/there", "").await;
         let mut other = broker.client().await;
         let receipt = other.session().next_receipt();
-        let request = SubscribeRequest::new(destination).header(header.0, header.1);
+        let request = SubscribeRequest::new(destination).id("1").header(header.0, header.1);
         other.session().subscribe(&request.receipt(receipt)).unwrap();
         assert_eq!(other.error().await, (message.into(), explanation.into(), true));
     }

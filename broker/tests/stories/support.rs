@@ -413,7 +413,9 @@ impl Peer {
     pub(crate) async fn error(&mut self) -> (String, String, bool) {
         loop {
             if let Event::Closed(reason) = self.event().await {
-                let CloseReason::Error { frame, receipt } = reason else { panic!("{reason:?}") };
+                let CloseReason::Error { frame, receipt, .. } = reason else {
+                    panic!("{reason:?}")
+                };
                 let message = frame.header("message").unwrap().into_owned();
                 let body = String::from_utf8(frame.body().to_vec()).unwrap();
                 return (message, body, receipt.is_some());

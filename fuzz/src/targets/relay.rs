@@ -101,6 +101,12 @@ impl<'a> Model<'a> {
     fn edited(&self, owned: &[&str], edits: &'a [Edit<'a>]) -> Self {
         let mut model = self.clone();
         model.remove(owned);
+        // An added header replaces the relayed ones of its name.
+        for edit in edits {
+            if let Edit::Add(name, _) = *edit {
+                model.remove(&[name]);
+            }
+        }
         for edit in edits {
             model.apply(edit);
         }
@@ -137,6 +143,14 @@ impl<'a> Model<'a> {
         !self.destination.is_empty()
             && can_carry(version, ("destination", self.destination))
             && self.headers.iter().all(is_allowed)
+    }
+
+    /// Returns whether this is a durable subscription whose queue would be named after its id.
+    fn needs_subscription_id(&self) -> bool {
+        let is_true = |name| matches!(self.first(name), Some((_, "true" | "True")));
+        ["/topic/", "/exchange/"].iter().any(|prefix| self.destination.starts_with(prefix))
+            && (is_true("durable") || is_true("persistent"))
+            && matches!(self.first("x-queue-name"), None | Some((_, "")))
     }
 
     fn first(&self, name: &str) -> Option<(&'a str, &'a str)> {
@@ -216,7 +230,8 @@ fn check_subscribe(frame: &Frame, edits: &[Edit<'_>], model: &Model<'_>, writer:
         let mut client = ClientEnd::connected(version).client;
         let result = client.subscribe(&request);
         let written = writer.take(client.outbox()).map(|bytes| sorted(decode(&bytes, version)));
-        let is_valid = model.is_valid_request(version, &OWNED_IN_SUBSCRIBE);
+        let is_valid =
+            model.is_valid_request(version, &OWNED_IN_SUBSCRIBE) && !model.needs_subscription_id();
         assert_eq!(result.is_ok(), is_valid, "{result:?}: {model:?}");
         let expected = is_valid.then(|| sorted(expected.frame(Command::Subscribe, version, false)));
         assert_eq!(written, expected, "{version}: {edits:?}");

@@ -14,6 +14,7 @@ use alloc::boxed::Box;
 use super::TagAndSlot;
 use crate::frame::text;
 use crate::server::tables::Index;
+use crate::session::Owner;
 
 /// Marks a generated `ack` id in the client modes, so that it differs from the `message-id`.
 const ACK_MARK: u8 = b'a';
@@ -21,9 +22,17 @@ const ACK_MARK: u8 = b'a';
 /// Marks a generated `ack` id in `auto` mode.
 const CONSUMED_MARK: u8 = b'c';
 
+/// The characters of a default prefix. They are all lower case, because consumers store ids in
+/// databases that ignore case.
+const DIGITS: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
+
+/// The number of those characters. They hold 60 bits. With more, few ids would fit into
+/// `SharedStr::INLINE`, and a client of this crate would allocate for each ACK.
+const DIGIT_COUNT: usize = 12;
+
 /// The text that starts each generated id, and tells it from those of other sessions.
 #[derive(Debug, Default)]
-pub(super) struct IdPrefix(Box<[u8]>);
+pub(in crate::server) struct IdPrefix(Box<[u8]>);
 
 /// What a generated `ack` id refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +44,19 @@ pub(super) enum AckId {
 }
 
 impl IdPrefix {
-    pub(super) fn new(prefix: Box<str>) -> Self {
+    pub(in crate::server) fn new(prefix: Box<str>) -> Self {
         Self(prefix.into_boxed_bytes())
+    }
+
+    /// Creates the default prefix, which differs for each session.
+    pub(in crate::server) fn unique(session: Owner) -> Self {
+        let mut number = session.unique_number();
+        let mut prefix = [b'-'; DIGIT_COUNT + 1];
+        for digit in prefix.iter_mut().take(DIGIT_COUNT).rev() {
+            *digit = DIGITS.get((number % 32) as usize).copied().unwrap_or(b'0');
+            number /= 32;
+        }
+        Self(prefix.into())
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -18,7 +18,8 @@ use core::{fmt, iter, mem};
 
 use self::chosen::ChosenIdIndex;
 pub(super) use self::chosen::{ChosenIds, Remembered};
-use self::generated::{GeneratedId, IdPrefix};
+use self::generated::GeneratedId;
+pub(super) use self::generated::IdPrefix;
 pub(super) use self::lookup::{Lookup, Search};
 use self::tag_set::TagSet;
 use super::config::AckScope;
@@ -155,9 +156,9 @@ pub(super) struct Available {
 }
 
 impl<T> Deliveries<T> {
-    pub(super) fn new(message_id_prefix: Box<str>) -> Self {
+    pub(super) fn new(prefix: IdPrefix) -> Self {
         Self {
-            prefix: IdPrefix::new(message_id_prefix),
+            prefix,
             entries: Slots::new(),
             lists: BTreeMap::new(),
             next_tag: 1,
@@ -170,6 +171,14 @@ impl<T> Deliveries<T> {
 
     pub(super) fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    pub(super) fn len_of(&self, subscription: SubscriptionId) -> usize {
+        match self.lists.get(&subscription.index) {
+            // The slot may belong to a later subscription, or to one of another session.
+            Some(list) if list.receiver.subscription == subscription => list.len,
+            _ => 0,
+        }
     }
 
     pub(super) fn max_len(&self) -> usize {
@@ -317,7 +326,7 @@ impl<T> Deliveries<T> {
 
     /// Removes everything, oldest first.
     pub(super) fn drain(&mut self) -> Vec<UnackedDelivery<T>> {
-        let empty = Self { max_len: self.max_len, ..Self::new(Box::default()) };
+        let empty = Self { max_len: self.max_len, ..Self::new(IdPrefix::default()) };
         let Self { entries, lists, .. } = mem::replace(self, empty);
         debug_assert_eq!(lists.values().map(|list| list.len).sum::<usize>(), entries.len());
         let open = entries.into_values().filter_map(|Entry { tag, list, value, .. }| {

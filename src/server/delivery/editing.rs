@@ -34,7 +34,9 @@ impl DeliveryBuilder {
     /// # assert!(message.contains("redelivered:true") && !message.contains("false"), "{message}");
     /// ```
     pub fn set_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
-        self.remove_header(&name).header(name, value)
+        let mut builder = self.remove_header(&name);
+        builder.append(name.as_ref().as_bytes(), value.as_ref().as_bytes());
+        builder
     }
 
     /// Removes every header with this name that was relayed or added so far.
@@ -42,9 +44,10 @@ impl DeliveryBuilder {
     /// Names are case-sensitive, so use [`retain_headers`](Self::retain_headers) to remove
     /// credentials. Headers that the server [owns](Delivery#headers-that-the-server-owns) are not
     /// affected.
-    pub fn remove_header(self, name: impl AsRef<str>) -> Self {
+    pub fn remove_header(mut self, name: impl AsRef<str>) -> Self {
         let removed = name.as_ref().as_bytes();
-        self.retain_lines(|name, _| name != removed)
+        self.retain_lines(usize::MAX, |name, _| name != removed);
+        self
     }
 
     /// Removes the headers for which `keep` returns `false`, among those that were relayed or added
@@ -78,35 +81,53 @@ impl DeliveryBuilder {
     /// # assert!(message.contains("/topic/chat\ntrace:1\n") && !message.contains("token"), "{message}");
     /// ```
     #[doc(alias = "filter")]
-    pub fn retain_headers(self, mut keep: impl FnMut(&str, &str) -> bool) -> Self {
-        self.retain_lines(|name, value| {
+    pub fn retain_headers(mut self, mut keep: impl FnMut(&str, &str) -> bool) -> Self {
+        self.retain_lines(usize::MAX, |name, value| {
             keep(&String::from_utf8_lossy(name), &String::from_utf8_lossy(value))
-        })
+        });
+        self
     }
 
-    fn retain_lines(mut self, mut keep: impl FnMut(&[u8], &[u8]) -> bool) -> Self {
-        let start = self.lines_start();
-        let mut next = start;
-        let mut kept = start;
-        while let Some(line) = self.buffer.get(next..).and_then(|rest| lines(rest).next()) {
+    /// Removes the relayed values of a name. A subscriber reads a header's first value, so they would
+    /// override one that is added.
+    pub(super) fn remove_relayed(&mut self, removed: &[u8]) {
+        self.retain_lines(self.relayed, |name, _| name != removed);
+    }
+
+    /// Removes the lines that `keep` rejects, among the first `count` after the destination.
+    fn retain_lines(&mut self, count: usize, mut keep: impl FnMut(&[u8], &[u8]) -> bool) {
+        let relayed = self.relayed;
+        let mut next = self.destination_end();
+        let mut kept = next;
+        for index in 0..count {
+            let Some(line) = self.line_at(next) else { break };
             let len = line.len();
             let (name, value) = unescape_line(line);
-            // The first line is the destination.
-            if next == start || keep(&name, &value) {
+            if keep(&name, &value) {
                 self.buffer.copy_within(next..next + len, kept);
                 kept += len;
+            } else if index < relayed {
+                self.relayed -= 1;
             }
             next += len;
         }
-        self.buffer.truncate(kept);
-        self
+        self.buffer.drain(kept..next);
+    }
+
+    fn line_at(&self, start: usize) -> Option<&[u8]> {
+        lines(self.buffer.get(start..)?).next()
+    }
+
+    /// Returns where the first line ends, which is the destination.
+    fn destination_end(&self) -> usize {
+        let start = self.lines_start();
+        start + self.line_at(start).map_or(0, <[u8]>::len)
     }
 
     /// Replaces the destination, for example that of a [relayed](Delivery::relay) SEND.
     pub fn destination(mut self, destination: impl AsRef<str>) -> Self {
         let start = self.lines_start();
-        let old_line = self.buffer.get(start..).and_then(|all| lines(all).next());
-        self.buffer.drain(start..start + old_line.map_or(0, <[u8]>::len));
+        self.buffer.drain(start..self.destination_end());
         let others_len = self.buffer.len() - start;
         self.push(name::DESTINATION.as_bytes(), destination.as_ref().as_bytes());
         // `write_tails` expects the destination in the first line.

@@ -163,7 +163,7 @@ impl<I: Instant> Connection<I> {
         self.timers.stop_all();
         self.has_client_left = false;
         self.end = Some(Box::new(End {
-            is_clean: reason == CloseReason::Disconnected,
+            is_clean: matches!(reason, CloseReason::Disconnected | CloseReason::Unconfirmed),
             reason: Some(reason),
             half_close: HalfClose::NotRequested,
             rejected,

@@ -21,10 +21,12 @@ use crate::version::{Version, VersionSet};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CloseReason {
-    /// The session ended gracefully, after DISCONNECT. A client's earlier requests can still be
-    /// [unconfirmed](crate::Client::unconfirmed). See also
-    /// [`Client::is_disconnect_confirmed`](crate::Client::is_disconnect_confirmed).
+    /// The session ended gracefully, after DISCONNECT. A client has received every receipt that it
+    /// waited for. See also [`Client::is_disconnect_confirmed`](crate::Client::is_disconnect_confirmed).
     Disconnected,
+    /// DISCONNECT ended the session before all receipts had arrived (client only). The broker may have
+    /// refused those requests, which [`Client::unconfirmed`](crate::Client::unconfirmed) lists.
+    Unconfirmed,
     /// The peer closed the connection between two frames, without DISCONNECT.
     Eof,
     /// The transport failed.
@@ -71,6 +73,7 @@ impl fmt::Display for CloseReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Disconnected => f.write_str("disconnected"),
+            Self::Unconfirmed => f.write_str("disconnected before all receipts had arrived"),
             Self::Eof => f.write_str("peer closed the connection"),
             Self::Lost => f.write_str("connection was lost"),
             Self::TimedOut => f.write_str(
@@ -157,7 +160,7 @@ pub enum ProtocolError {
         /// The server's configured versions, restricted to `subprotocol` if that is set.
         available: VersionSet,
         /// The version of the WebSocket subprotocol, if one was agreed and the server does not
-        /// [accept a mismatch](crate::ServerConfig::accept_subprotocol_mismatch).
+        /// [accept a mismatch](crate::server::Dialect::subprotocol_mismatch).
         subprotocol: Option<Version>,
     },
     /// The broker chose a version that was not offered.

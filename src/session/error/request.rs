@@ -41,6 +41,12 @@ pub enum UsageError {
     Stale,
     /// An active subscription already uses this id.
     DuplicateSubscription,
+    /// A subscription to a `/topic/` or `/exchange/` has `durable:true` or `persistent:true`, but neither
+    /// an [`id`](crate::client::SubscribeRequest::id) nor an `x-queue-name`.
+    ///
+    /// RabbitMQ names the subscription's queue after its id. Every program generates the same ids, so
+    /// two of them would share one queue, and each would miss messages.
+    UnnamedDurable,
     /// A pending request already uses this receipt id.
     DuplicateReceipt,
     /// An unacknowledged message of the same subscription already uses this `message-id`.
@@ -93,6 +99,9 @@ impl fmt::Display for UsageError {
             Self::Stale => f.write_str("token, handle or id belongs to another session"),
             Self::DuplicateSubscription => {
                 f.write_str("duplicate subscription id: an active subscription already uses it")
+            }
+            Self::UnnamedDurable => {
+                f.write_str("a durable subscription needs a fixed id or an x-queue-name header")
             }
             Self::DuplicateReceipt => {
                 f.write_str("duplicate receipt id: a pending request already uses it")

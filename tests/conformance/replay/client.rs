@@ -175,7 +175,7 @@ fn for_all(mut check: impl FnMut(&Recording, &Outcome)) {
 
 /// Replays with a client that stops at a NUL in a header, like the decoder that reads the recordings.
 fn for_all_refusing_nul(mut check: impl FnMut(&Recording, &Outcome)) {
-    let leniency = Leniency { invalid_heart_beat: Tolerance::Refuse, ..Leniency::LENIENT };
+    let leniency = Leniency { nul_in_value: Tolerance::Refuse, ..Leniency::LENIENT };
     for recording in recording::all() {
         let config = user::config_of(recording).leniency(leniency);
         check(recording, &user::replay_with(recording, config, usize::MAX));

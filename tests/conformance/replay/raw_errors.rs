@@ -23,11 +23,12 @@ fn answer(probe: &str, version: &str) -> String {
         ("ACK_no_headers", _) => missing("message-id"),
         ("BEGIN_no_transaction", _) => missing("transaction"),
         ("SEND_no_destination" | "SUBSCRIBE_no_destination", _) => missing("destination"),
-        ("SUBSCRIBE_no_id", "11" | "12") => error("invalid subscription", "id header required"),
+        ("SUBSCRIBE_no_id", "11") => error("invalid subscription", "id header required"),
         // 1.0 does not know NACK, but the dialect lets it pass.
         ("ACK_unknown" | "NACK_unknown", _) => numbered(
             "unknown ack id",
-            "the message was never delivered, is already acknowledged, or was sent in auto mode",
+            "ids do not survive a reconnect, and in this session the message was never delivered, is \
+             already acknowledged, or was sent in auto mode",
         ),
         ("COMMIT_unknown" | "SEND_unknown_transaction", _) => {
             numbered("no such transaction", "the transaction was never begun or has already ended")

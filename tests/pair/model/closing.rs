@@ -152,6 +152,12 @@ impl Player {
         }
     }
 
+    pub(super) fn has_pending_receipt(&self) -> bool {
+        self.requests
+            .iter()
+            .any(|request| request.receipt.is_some() && request.answer == Answer::None)
+    }
+
     /// Asserts that the client reports exactly the unanswered requests, each with its progress.
     pub(super) fn check_unconfirmed(&self) {
         let written = self.pair.up.record().len();

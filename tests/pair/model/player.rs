@@ -279,7 +279,12 @@ impl Player {
         self.expected_events.push(format!("CLOSED {reason} {:?}", self.model.close()));
     }
 
-    fn receive(&mut self, event: &str) {
+    fn receive(&mut self, mut event: &str) {
+        // The model predicts that DISCONNECT ends the session. Its reason follows from the receipts.
+        if matches!(event, "CLOSED Disconnected" | "CLOSED Unconfirmed") {
+            assert_eq!(event == "CLOSED Unconfirmed", self.has_pending_receipt(), "{event}");
+            event = "CLOSED Disconnected";
+        }
         let is_next = match self.expected.front() {
             Some(Expected::Event(expected)) => expected == event,
             _ => false,

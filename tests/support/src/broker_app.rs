@@ -183,9 +183,10 @@ impl BrokerApp {
                 self.apply(TransactionOperation::Ack { frame, deliveries });
                 Pending::Other(responder)
             }
-            Event::Nack { frame, deliveries, responder } if frame.is_from_abort() => {
-                self.return_to_queue(&deliveries);
-                server.confirm(responder);
+            Event::Releasable { subscription } => {
+                if self.returns_on_unsubscribe {
+                    self.release(server, self.index(subscription));
+                }
                 return false;
             }
             Event::Nack { frame, deliveries, responder } => {

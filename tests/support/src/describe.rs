@@ -52,6 +52,7 @@ pub fn server_event(
             });
             format!("COMMIT {transaction}: {}", operations.collect::<Vec<_>>().join(", "))
         }
+        Event::Releasable { subscription } => format!("RELEASABLE {}", name(*subscription)),
         Event::Disconnect { .. } => "DISCONNECT".to_owned(),
         Event::Closed { reason, open } => {
             format!("CLOSED {} {:?}", close_reason(reason), values(open))

@@ -58,7 +58,7 @@ pub enum Outcome {
     Event(String),
     /// The session handles the request without an event.
     NoEvent,
-    /// The session confirms an ABORT by itself, and returns deliveries in these NACK events.
+    /// The session confirms an ABORT by itself, and reports these `Releasable` events.
     Aborted(Vec<String>),
     /// The session closes with this protocol error and this ERROR `message`.
     Rejected(&'static str, &'static str),
@@ -95,7 +95,7 @@ pub struct Subscription {
     pub mode: AckMode,
     pub is_confirmed: bool,
     pub has_ended: bool,
-    /// Whether `release` was called after it ended.
+    /// Whether `release` was called after it ended, and since its last `Releasable`.
     is_released: bool,
 }
 
@@ -169,10 +169,9 @@ impl Model {
                 let mut events = Vec::new();
                 for held in self.end(*transaction) {
                     let Held::Settle { owner, indexes, .. } = held else { continue };
-                    if self.subscriptions[owner].is_released {
-                        events.push(self.apply(Held::Settle { nack: true, owner, indexes }));
-                    } else {
-                        self.set(&indexes, State::Open);
+                    self.set(&indexes, State::Open);
+                    if core::mem::take(&mut self.subscriptions[owner].is_released) {
+                        events.push(format!("RELEASABLE #{owner}"));
                     }
                 }
                 Outcome::Aborted(events)

@@ -213,9 +213,11 @@ impl Reader<'_> {
         if let Some(value) = line.strip_prefix(b"content-length:") {
             self.content_length(head, value, start + b"content-length:".len())?;
         }
+        let name = line.split_inclusive(|byte| *byte == b':').next().unwrap_or_default();
+        let repeats_malformed = head.malformed.iter().any(|earlier| earlier.starts_with(name));
         match parsed {
-            Ok(header) => head.headers.push(header),
-            Err(_) => head.malformed.push(line.to_vec()),
+            Ok(header) if !repeats_malformed => head.headers.push(header),
+            _ => head.malformed.push(line.to_vec()),
         }
         Ok(())
     }

@@ -14,14 +14,19 @@ use crate::driver::Driver;
 use crate::end::End;
 use crate::{NOTHING, V1_0, V1_1, V1_2, error_with_body};
 
+/// A configuration whose generated ids are the same in every run, so that a test can spell them.
+pub fn without_prefix() -> ServerConfig {
+    ServerConfig::new().message_id_prefix("")
+}
+
 pub fn with_dialect(dialect: Dialect) -> ServerConfig {
-    ServerConfig::new().dialect(dialect)
+    without_prefix().dialect(dialect)
 }
 
 pub fn limited(set: impl FnOnce(&mut Limits)) -> ServerConfig {
     let mut limits = Limits::SERVER;
     set(&mut limits);
-    ServerConfig::new().limits(limits)
+    without_prefix().limits(limits)
 }
 
 /// A delivery whose ids the session generates.
@@ -103,7 +108,7 @@ impl End for ServerEnd {
 
 impl Default for ServerEnd {
     fn default() -> Self {
-        Self::new(ServerConfig::new())
+        Self::new(without_prefix())
     }
 }
 
@@ -140,7 +145,7 @@ impl ServerEnd {
 
     /// A connected session with an empty outbox.
     pub fn connected(version: Version) -> Self {
-        Self::connected_with(ServerConfig::default(), version)
+        Self::connected_with(without_prefix(), version)
     }
 
     pub fn connected_with(config: ServerConfig, version: Version) -> Self {
@@ -301,7 +306,7 @@ impl ServerEnd {
             Event::Closed { reason: CloseReason::Protocol(error), .. } => {
                 self.error_text = error.to_string();
             }
-            Event::Closed { .. } => {}
+            Event::Releasable { .. } | Event::Closed { .. } => {}
             Event::Send { responder, .. }
             | Event::Subscribe { responder, .. }
             | Event::Unsubscribe { responder, .. }

@@ -96,6 +96,10 @@ fn usage_errors_have_messages() {
             UsageError::DuplicateSubscription,
             "duplicate subscription id: an active subscription already uses it",
         ),
+        (
+            UsageError::UnnamedDurable,
+            "a durable subscription needs a fixed id or an x-queue-name header",
+        ),
         (UsageError::DuplicateReceipt, "duplicate receipt id: a pending request already uses it"),
         (
             UsageError::DuplicateMessageId,

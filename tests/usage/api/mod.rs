@@ -65,7 +65,6 @@ public_types! {
     client::Event,
     client::Leniency,
     client::Message,
-    client::Notice,
     client::ReceiptId,
     client::SendRequest<'static>,
     client::Sent,

@@ -237,7 +237,7 @@ async fn run_connection(
             let has_lasted = start.elapsed() >= config.backoff.longest
                 || (progress == Progress::Delivery && start.elapsed() >= SHORT_SESSION);
             // Update the state first, so that a caller who gets an error finds its cause there.
-            if reason != CloseReason::Disconnected {
+            if !matches!(reason, CloseReason::Disconnected | CloseReason::Unconfirmed) {
                 pump.lock().state.reporter.session_failed(&reason, io);
             }
             let close_text = transport.close_reason();

@@ -180,6 +180,11 @@ impl BrokerState {
                 }
                 (responder, Ok(()))
             }
+            Event::Releasable { subscription } => {
+                let Connection { session, abandoned, .. } = self.connections.get_mut(&id)?;
+                abandoned.extend(session.release(subscription));
+                return Some(());
+            }
             Event::Disconnect { responder, .. } => (responder, Ok(())),
             Event::Closed { open, .. } => {
                 self.consumers.retain(|consumer| consumer.id.0 != id);

@@ -196,7 +196,7 @@ impl Session {
                 Answer::Confirm(responder)
             }
             Event::Disconnect { responder, .. } => Answer::Confirm(responder),
-            Event::Closed { .. } => return,
+            Event::Releasable { .. } | Event::Closed { .. } => return,
         };
         self.pending_requests += 1;
         self.submit(change, answer);

@@ -199,6 +199,8 @@ impl App {
             }
             // A request that the ERROR names is rejected, not unconfirmed.
             CloseReason::Error { receipt: Some(id), .. } => self.answered(*id),
+            CloseReason::Disconnected => assert!(self.pending.is_empty()),
+            CloseReason::Unconfirmed => assert!(!self.pending.is_empty()),
             CloseReason::Protocol(error) => self.settings.check_violation(error),
             _ => {}
         }

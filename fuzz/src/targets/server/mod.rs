@@ -9,7 +9,7 @@ use core::time::Duration;
 use stomp_proto::codec::Limits;
 use stomp_proto::server::{
     ConnectEscapes, ConnectFrame, ConnectResponder, ConnectResponse, Delivery, DeliveryBuilder,
-    Dialect, ErrorResponse, Event, FrameEnd, Responder, ServerConfig, SubscriptionId,
+    Dialect, ErrorResponse, Event, FrameEnd, Responder, ServerConfig, SubscriptionId, Tolerance,
     TransactionOperation, UnackedDelivery,
 };
 use stomp_proto::{
@@ -43,22 +43,20 @@ pub fn run(input: &[u8]) {
     let max_inbox = limits.max_inbox_len + limits.max_head_len + limits.max_body_len;
     let versions = choices.pick(&[&Version::ALL[..], &Version::ALL[..2], &Version::ALL[1..]]);
     let mut versions = VersionSet::of(versions);
-    let mut config = ServerConfig::new().versions(versions).dialect(dialect).limits(limits);
-    if choices.flip() {
-        config = config.ignore_blank_body();
-    }
-    if has_prefix {
-        config = config.message_id_prefix("p:");
-    }
+    let tolerance = |accepts| if accepts { Tolerance::Accept } else { Tolerance::Refuse };
+    dialect.blank_body = tolerance(choices.flip());
+    dialect.subprotocol_mismatch = tolerance(accepts_mismatch);
+    dialect.missing_subscription_id = tolerance(accepts_missing_id);
     let subprotocol = has_subprotocol.then_some(Version::V1_1);
-    config = config.subprotocol(subprotocol);
-    if accepts_mismatch {
-        config = config.accept_subprotocol_mismatch();
-    } else if let Some(version) = subprotocol {
+    // The input must be able to name a generated id, so the prefix is never the random one.
+    let config = ServerConfig::new()
+        .versions(versions)
+        .subprotocol(subprotocol)
+        .dialect(dialect)
+        .limits(limits)
+        .message_id_prefix(if has_prefix { "p:" } else { "" });
+    if let (Some(version), false) = (subprotocol, accepts_mismatch) {
         versions = version.into();
-    }
-    if accepts_missing_id {
-        config = config.accept_missing_subscription_id();
     }
     let frame_end = if adds_eol { FrameEnd::NulAndEol } else { FrameEnd::Nul };
     let mut broker = Broker {
@@ -205,6 +203,12 @@ impl Broker {
                 assert_eq!(responder.wants_receipt(), frame.header("receipt").is_some());
                 self.answer(choices, responder);
             }
+            Event::Releasable { subscription } => {
+                assert_ne!(self.server.unacknowledged_in(subscription), 0);
+                let released = self.server.release(subscription);
+                assert!(!released.is_empty());
+                self.settle(released);
+            }
             Event::Disconnect { responder, .. } => self.answer(choices, responder),
             Event::Closed { open, reason } => {
                 self.check_reason(&reason);
@@ -233,16 +237,24 @@ impl Broker {
             self.server.fail(responder, &error);
             return;
         }
-        let response = ConnectResponse::new("session-1")
-            .server("broker")
-            .heart_beat(HeartBeat { outgoing: 1000, incoming: 1000 })
-            .header(USER_NAME, login);
+        let mut response =
+            ConnectResponse::new("session-1").server("broker").header(USER_NAME, login);
+        // Without a login, the server has its default heart-beats.
+        let shortest = if login.is_empty() { 10_000 } else { 1000 };
+        if !login.is_empty() {
+            response = response.heart_beat(HeartBeat { outgoing: shortest, incoming: shortest });
+        }
         let result = self.server.accept(responder, &response);
         let is_valid = is_representable(Command::Connected, frame.version(), USER_NAME, login);
         assert_eq!(result.is_ok(), is_valid, "{login:?}");
         if let Err(refused) = result {
             self.server.fail(refused.value, &error);
+            return;
         }
+        let agreed =
+            |offer: u32| (offer > 0).then(|| Duration::from_millis(offer.max(shortest).into()));
+        assert_eq!(self.server.heart_beat().incoming, agreed(frame.heart_beat().outgoing));
+        assert_eq!(self.server.heart_beat().outgoing, agreed(frame.heart_beat().incoming));
     }
 
     fn check_reason(&self, reason: &CloseReason) {
@@ -305,6 +317,8 @@ impl Broker {
     fn check_getters(&self) {
         let server = &self.server;
         assert_eq!(server.unacknowledged(), self.unsettled.len());
+        let counts = self.subscriptions.iter().map(|id| server.unacknowledged_in(*id));
+        assert_eq!(counts.sum::<usize>(), self.unsettled.len());
         assert!(server.stats().max_unacknowledged >= self.unsettled.len());
         assert!(self.is_closed || server.rejected_bytes().is_empty());
         assert!(server.version().is_some() || server.heart_beat().outgoing.is_none());
