@@ -47,7 +47,8 @@ pub enum Scheme {
     /// Interprets destinations as RabbitMQ 4.3.5 does.
     ///
     /// Queues are reached through the default exchange, an `/exchange` or `/topic` subscription is
-    /// bound after its consumer starts, and headers set queue flags and arguments.
+    /// bound after its consumer starts, and headers set queue flags and arguments. Unlike in
+    /// RabbitMQ, `persistent:false` on a SEND describes only the message, and not its queue.
     #[default]
     Current,
 }

@@ -112,8 +112,7 @@ pub(super) fn send<'a>(
     let (exchange, key) = destination.route(&planner.config.topic_exchange);
     let declaration = match destination.kind() {
         Kind::Queue => {
-            let declaration =
-                Declaration::read(headers, Purpose::Named, planner.config.queue_type)?;
+            let declaration = Declaration::read(headers, Purpose::Send, planner.config.queue_type)?;
             planner.has_to_declare(key, declaration.lifetime())?.then_some(declaration)
         }
         Kind::Exchange | Kind::Topic | Kind::AmqQueue | Kind::ReplyQueue => None,

@@ -142,10 +142,25 @@ async fn exclusive_queue_belongs_to_one_session() {
 }
 
 #[tokio::test]
-async fn send_that_is_not_persistent_creates_an_exclusive_queue() {
+async fn transient_message_outlives_its_sender() {
+    let broker = start().await;
+    let transient = || SendRequest::new("/queue/a").header("persistent", "false").body("job");
+    // The first sender creates the queue, and the second finds it.
+    for _ in 0..2 {
+        let mut sender = broker.client().await;
+        sender.request(transient()).await;
+        sender.disconnect().await;
+    }
+    let mut consumer = broker.client().await;
+    consumer.subscribe(SubscribeRequest::new("/queue/a")).await;
+    assert_eq!(consumer.bodies(2).await, ["job", "job"]);
+}
+
+#[tokio::test]
+async fn send_that_is_not_durable_creates_an_exclusive_queue() {
     let broker = start().await;
     let (mut sender, mut other) = (broker.client().await, broker.client().await);
-    sender.request(SendRequest::new("/queue/a").header("persistent", "false")).await;
+    sender.request(SendRequest::new("/queue/a").header("durable", "false")).await;
     other.session().subscribe(&SubscribeRequest::new("/queue/a")).unwrap();
     assert_eq!(other.error().await.0, "resource_locked");
     sender.disconnect().await;
