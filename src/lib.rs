@@ -35,7 +35,14 @@
 //! #             }
 //! #             server::Event::Send { responder, .. }
 //! #             | server::Event::Disconnect { responder, .. } => driver.session().confirm(responder),
-//! #             _ => {}
+//! #             server::Event::Subscribe { responder, .. }
+//! #             | server::Event::Unsubscribe { responder, .. }
+//! #             | server::Event::Ack { responder, .. }
+//! #             | server::Event::Nack { responder, .. }
+//! #             | server::Event::Commit { responder, .. } => {
+//! #                 driver.session().fail(responder, &server::ErrorResponse::new("not supported"))
+//! #             }
+//! #             server::Event::Releasable { .. } | server::Event::Closed { .. } => {}
 //! #         }
 //! #     }
 //! # });
@@ -93,8 +100,8 @@
 //!   occurs exactly once.
 //! * Memory is bounded by [`Limits`]. If you stop polling events, the driver stops reading.
 //!
-//! The crate does not open connections, implement TLS or WebSocket, reconnect by itself, store
-//! messages, or generate ids that are unique beyond one connection.
+//! The crate does not open connections, implement TLS or WebSocket, reconnect by itself, or store
+//! messages.
 //!
 //! # Features
 //!

@@ -83,7 +83,7 @@ impl<'a> Connection<'a> {
         let mut server = ServerConfig::default();
         // The strict dialect makes the differences between versions visible.
         server = server.dialect(Dialect::SPEC);
-        // Each session needs its own prefix. If clients outlive the process, make it random.
+        // The default prefix is random. A fixed one gives the same output in every run.
         server = server.message_id_prefix(format!("v{version}-"));
         let now = Duration::ZERO;
         Ok(Self {

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod broker;
+mod broker_example;
 mod examples;
 mod loopback;
 

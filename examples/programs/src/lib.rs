@@ -1,11 +1,9 @@
-//! Holds the guide's example [`publisher`] and [`store`], and runs the Rust examples in the manual as
-//! doc tests.
+//! Holds the guide's example [`publisher`], and runs the Rust examples in the manual as doc tests.
 //!
 //! stomp-proto cannot include these pages itself, because most are not in its published package.
 
 #[expect(clippy::missing_errors_doc, reason = "the guide describes the errors")]
 pub mod publisher;
-pub mod store;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../../README.md")]

@@ -39,9 +39,12 @@ impl Publisher {
         client.send(&request.body(body.to_vec())).map_err(error)?;
         loop {
             match check(self.driver.next_event())? {
-                // The receipt of a message that timed out can still arrive, so compare the ids.
                 Event::Receipt(id) if id == receipt => return Ok(()),
-                Event::ReceiptOverdue(_) => return Err(ErrorKind::TimedOut.into()),
+                Event::ReceiptOverdue(id) => {
+                    // This call reports the failure, so `close` need not.
+                    self.driver.session().forget_receipt(id);
+                    return Err(ErrorKind::TimedOut.into());
+                }
                 _ => {}
             }
         }
@@ -55,7 +58,7 @@ impl Publisher {
     }
 }
 
-/// Returns an error if the session has ended for any reason other than DISCONNECT.
+/// Returns an error if the session has ended, unless that was a clean disconnect.
 fn check(event: Option<Event>) -> io::Result<Event> {
     match event {
         Some(Event::Closed(reason)) if reason != CloseReason::Disconnected => Err(error(reason)),

@@ -79,7 +79,7 @@ fn overdue_receipt_ends_the_wait_whether_before_or_after_the_first_call() {
             assert_eq!(sender.wait_for_overdue(), disconnect(2));
         }
         sender.receive(&receipt(2));
-        assert_eq!(sender.end, Some((CloseReason::Disconnected, [ignored].into())));
+        assert_eq!(sender.end, Some((CloseReason::Unconfirmed, [ignored].into())));
     }
 }
 
@@ -92,7 +92,7 @@ fn overdue_receipt_does_not_end_the_wait_for_a_later_one() {
     assert_eq!(sender.finish(), "");
     assert_eq!(sender.receive(&receipt(2)), disconnect(3));
     sender.receive(&receipt(3));
-    assert_eq!(sender.end, Some((CloseReason::Disconnected, [ignored].into())));
+    assert_eq!(sender.end, Some((CloseReason::Unconfirmed, [ignored].into())));
 }
 
 #[test]
@@ -113,11 +113,12 @@ fn receipt_that_is_removed_after_abort_is_neither_awaited_nor_missing() {
         let transaction = sender.client.begin().unwrap();
         let aborted = sender.send_request(SendRequest::new("/q").transaction(&transaction));
         sender.client.abort(transaction).unwrap();
-        sender.receipts.missing.remove(&aborted);
         written(&mut sender.client);
         if is_overdue {
             sender.wait_for_overdue();
         }
+        sender.receipts.missing.remove(&aborted);
+        sender.client.forget_receipt(aborted);
         sender.send();
         assert_eq!(sender.finish(), "");
         assert_eq!(sender.receive(&receipt(2)), disconnect(3));

@@ -8,7 +8,7 @@ use axum::http::{StatusCode, header::CONTENT_TYPE};
 use axum::response::{Html, Response};
 use axum::{Router, extract::State, routing::get};
 use stomp_proto::server::{ConnectResponse, Delivery, ErrorResponse, Event};
-use stomp_proto::{AckMode, HeartBeat, Limits, RequestError, Server, ServerConfig, Version};
+use stomp_proto::{AckMode, Limits, RequestError, Server, ServerConfig, Version};
 use stomp_tokio::{Driver, Next, transport::WebSocket};
 use tokio::{net::TcpListener, sync::broadcast, time::Instant};
 
@@ -91,9 +91,7 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
                     server.fail(responder, &ErrorResponse::new("wrong name or passcode"));
                     continue;
                 }
-                let heart_beat = HeartBeat::every(Duration::from_secs(10));
-                let response = ConnectResponse::new("chat").heart_beat(heart_beat);
-                server.accept(responder, &response).expect("the response is valid");
+                server.accept(responder, &ConnectResponse::new("chat")).expect("a valid name");
                 posts = posts.resubscribe();
             }
             Next::Event(Event::Subscribe { frame, responder })
@@ -117,7 +115,14 @@ async fn serve(chat: Chat, socket: ws::WebSocket) {
             }
             Next::Event(Event::Disconnect { responder, .. }) => server.confirm(responder),
             Next::Event(Event::Closed { reason, .. }) => println!("{user:?} left: {reason}"),
-            Next::Event(_) => server.fail(None, &ErrorResponse::new("not supported")),
+            Next::Event(
+                Event::Subscribe { responder, .. }
+                | Event::Ack { responder, .. }
+                | Event::Nack { responder, .. }
+                | Event::Commit { responder, .. },
+            ) => server.fail(responder, &ErrorResponse::new("not supported")),
+            // In `auto` mode no delivery stays in the session.
+            Next::Event(Event::Releasable { .. }) => {}
             Next::Work(Ok((topic, post))) => {
                 for (id, _) in topics.iter().filter(|(_, name)| **name == topic) {
                     match server.deliver(*id, &post, ()).map_err(|refused| refused.error) {

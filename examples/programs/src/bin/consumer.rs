@@ -16,10 +16,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .ack_mode(AckMode::ClientIndividual)
         .header("prefetch-count", "10")
         .header("activemq.prefetchSize", "10");
+    let mut is_subscribed = false;
     while let Some(event) = driver.next_event() {
         let mut result = Ok(());
         match event {
-            Event::Connected(_) => result = driver.session().subscribe(&queue).map(drop),
+            // After `reconnect`, the client resubscribes by itself.
+            Event::Connected(_) if !is_subscribed => {
+                result = driver.session().subscribe(&queue).map(drop);
+                is_subscribed = result.is_ok();
+            }
             Event::Message(message) => {
                 println!("{:?}", message.body());
                 result = message.token().map_or(Ok(()), |token| driver.session().ack(&token));

@@ -3,7 +3,6 @@
 use std::collections::{HashMap, HashSet};
 use std::error::Error;
 use std::future::poll_fn;
-use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
@@ -77,8 +76,6 @@ pub(crate) async fn serve(
 ) -> Result<()> {
     let config = ServerConfig::new().limits(SERVER_LIMITS);
     let config = config.strict_write_timeout(Duration::from_secs(30));
-    // With a random prefix, an ACK from an earlier session cannot settle a message of this one.
-    let config = config.message_id_prefix(format!("{:016x}-", RandomState::new().hash_one(())));
     let mut client = Driver::with_transport(Server::new(config, Instant::now()), client);
     let Some(Request::Connect { frame, responder }) = client.next_event().await else {
         while client.next_event().await.is_some() {}
@@ -280,7 +277,13 @@ impl Routes {
                 broker.send(&request)?;
             }
             Request::Subscribe { frame, responder } if frame.ack_mode() != AckMode::Client => {
-                let handle = broker.subscribe(&SubscribeRequest::relay(frame.as_frame()))?;
+                let handle = match broker.subscribe(&SubscribeRequest::relay(frame.as_frame())) {
+                    // The client's id does not reach the broker, so it cannot name the queue.
+                    Err(RequestError::Usage(UsageError::UnnamedDurable)) => {
+                        return Err("a durable subscription needs an x-queue-name header".into());
+                    }
+                    result => result?,
+                };
                 self.subscriptions.insert(handle, frame.subscription());
                 self.handles.insert(frame.subscription(), handle);
                 if frame.ack_mode() == AckMode::Auto {
@@ -307,7 +310,12 @@ impl Routes {
                 self.disconnect = Some(responder);
                 self.hold_or_send_disconnect(broker);
             }
-            _ => return Err("not supported".into()),
+            // The refusal ends the broker's session too, which requeues the messages of NACK and COMMIT.
+            Request::Subscribe { .. } | Request::Nack { .. } | Request::Commit { .. } => {
+                return Err("not supported".into());
+            }
+            // `serve` and `relay` handle the first two, and the gateway never calls `release`.
+            Request::Connect { .. } | Request::Closed { .. } | Request::Releasable { .. } => {}
         }
         Ok(())
     }

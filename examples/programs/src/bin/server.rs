@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stomp_proto::server::{ConnectResponse, ErrorResponse, Event};
-use stomp_proto::{HeartBeat, Server, ServerConfig};
+use stomp_proto::{Server, ServerConfig};
 use stomp_tokio::Driver;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep};
@@ -40,9 +40,7 @@ async fn serve(socket: TcpStream) -> std::io::Result<()> {
 fn handle(server: &mut Server<Instant, ()>, event: Event<()>) {
     match event {
         Event::Connect { responder, .. } => {
-            // Heart-beats detect a dead client.
-            let heart_beat = HeartBeat { outgoing: 5_000, incoming: 5_000 };
-            let response = ConnectResponse::new("session-1").heart_beat(heart_beat);
+            let response = ConnectResponse::new("session-1");
             server.accept(responder, &response).expect("CONNECTED can carry these values");
         }
         Event::Send { frame, responder } => {
@@ -52,9 +50,15 @@ fn handle(server: &mut Server<Instant, ()>, event: Event<()>) {
         Event::Subscribe { responder, .. } => {
             server.fail(responder, &ErrorResponse::new("nothing to subscribe to"));
         }
+        Event::Unsubscribe { responder, .. }
+        | Event::Ack { responder, .. }
+        | Event::Nack { responder, .. }
+        | Event::Commit { responder, .. } => {
+            server.fail(responder, &ErrorResponse::new("not supported"));
+        }
+        // This server delivers nothing, so it has nothing to release or requeue.
+        Event::Releasable { .. } => {}
         Event::Disconnect { responder, .. } => server.confirm(responder),
         Event::Closed { reason, .. } => println!("{reason}"),
-        // Ignoring a request, such as COMMIT, would lose it without the client noticing.
-        _ => server.fail(None, &ErrorResponse::new("not supported")),
     }
 }

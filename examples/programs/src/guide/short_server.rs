@@ -21,7 +21,12 @@ fn handle(server: &mut Server<Duration, ()>, event: Event<()>) {
         Event::Ack { responder, .. }
         | Event::Unsubscribe { responder, .. }
         | Event::Disconnect { responder, .. } => server.confirm(responder),
-        Event::Closed { .. } => {}
-        _ => server.fail(None, &ErrorResponse::new("not supported")),
+        // A server with queues must requeue the deliveries that NACK, COMMIT and `Closed` return.
+        Event::Send { responder, .. }
+        | Event::Nack { responder, .. }
+        | Event::Commit { responder, .. } => {
+            server.fail(responder, &ErrorResponse::new("not supported"));
+        }
+        Event::Releasable { .. } | Event::Closed { .. } => {}
     }
 }

@@ -63,6 +63,20 @@ async fn unsubscribe_keeps_its_headers_and_is_confirmed_only_after_the_broker() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn durable_subscription_needs_a_queue_name() {
+    let head = "SUBSCRIBE\nid:a\ndestination:/topic/t\ndurable:true\n";
+    let (mut client, mut broker) = start().await;
+    client.output.write_frame(&format!("{head}x-queue-name:mine\n\n\0")).await;
+    assert_eq!(header(&expect(&mut broker, "SUBSCRIBE").await, "x-queue-name"), Some("mine"));
+
+    let (mut client, mut broker) = start().await;
+    client.output.write_frame(&format!("{head}\n\0")).await;
+    expect(&mut client, "ERROR\nmessage:a durable subscription needs an x-queue-name header\n")
+        .await;
+    expect(&mut broker, "DISCONNECT").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn durable_unsubscribe_is_refused() {
     for headers in ["durable", "persistent", "x-queue-name:q\ndurable"] {
         let (mut client, mut broker) = start().await;

@@ -24,7 +24,6 @@ mod rabbitmq;
 // It counts file descriptors and threads in /proc.
 #[cfg(target_os = "linux")]
 mod server;
-mod store;
 mod tasks;
 mod threads;
 mod tls;

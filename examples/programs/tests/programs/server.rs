@@ -124,7 +124,7 @@ fn commit_is_refused_and_not_followed_by_a_confirmed_disconnect() {
     let transaction = "BEGIN\ntransaction:t\n\n\0COMMIT\ntransaction:t\nreceipt:1\n\n\0";
     socket.write_all(format!("{transaction}DISCONNECT\nreceipt:2\n\n\0").as_bytes()).unwrap();
     let reply = read_frame(&mut socket).unwrap();
-    assert!(reply.starts_with("ERROR\nmessage:not supported\n"), "{reply}");
+    assert!(reply.starts_with("ERROR\nreceipt-id:1\nmessage:not supported\n"), "{reply}");
 }
 
 /// Runs `count` clients of one kind. Each kind gets its own server, so that a leak can be attributed.

@@ -18,7 +18,6 @@ enum Program {
     Chat,
     Gateway,
     Server,
-    Store,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -54,7 +53,7 @@ enum Broker {
 
 use Broker::{ConfirmsDisconnectFirst, ConfirmsInOrder, GoesSilent, SendsNoReceipts};
 use Ending::{DisconnectAndClose, DisconnectAndWait, HalfClose, Silence};
-use Program::{Chat, Gateway, Server, Store};
+use Program::{Chat, Gateway, Server};
 use Sender::{FarBehind, NeverReads, ReadsAfterBatch, ReadsAsItGoes, Subscribed};
 
 #[derive(Clone, Copy, Debug)]
@@ -77,13 +76,13 @@ struct Outcome {
 
 fn table() -> Vec<Row> {
     let mut rows = Vec::new();
-    for program in [Chat, Gateway, Server, Store] {
+    for program in [Chat, Gateway, Server] {
         let mut add = |sender, ending, broker| rows.push(Row { program, sender, ending, broker });
         add(ReadsAfterBatch, DisconnectAndWait, ConfirmsInOrder);
         add(NeverReads, DisconnectAndWait, ConfirmsInOrder);
         let brokers: &[_] = match program {
             // These are the broker themselves.
-            Chat | Server | Store => &[ConfirmsInOrder],
+            Chat | Server => &[ConfirmsInOrder],
             Gateway => &[ConfirmsInOrder, ConfirmsDisconnectFirst, SendsNoReceipts, GoesSilent],
         };
         for ending in [DisconnectAndWait, DisconnectAndClose, HalfClose, Silence] {
@@ -143,7 +142,6 @@ impl Row {
                 Chat => programs::chat(self).await,
                 Gateway => programs::gateway(self).await,
                 Server => programs::server(self).await,
-                Store => programs::store(self).await,
             }
         };
         let outcome = runtime.unwrap().block_on(async { timeout(limit, session).await });

@@ -2,11 +2,9 @@
 
 use std::future::pending;
 use std::io;
-use std::sync::mpsc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use stomp_programs::store::Store;
 use stomp_test::process::Program;
 use tokio::io::{DuplexStream, duplex};
 use tokio::net::TcpStream;
@@ -14,7 +12,6 @@ use tokio::time::timeout;
 
 use super::peers::{Connection, Output, SUBSCRIBE, broker, number_in};
 use super::{Outcome, Row};
-use crate::store::{drain, serve};
 
 #[expect(dead_code, reason = "the test replaces `main`")]
 #[path = "../../../src/bin/chat.rs"]
@@ -108,24 +105,4 @@ pub(super) async fn server(row: Row) -> Outcome {
     let socket = TcpStream::connect(program.line().replace("listening on ", "")).await.unwrap();
     let arrived = async { std::iter::from_fn(|| number_in(&program.line())).collect() };
     Connection::bytes(socket).play(row, arrived).await
-}
-
-/// A SEND has arrived when the store has delivered it to the sender, or still holds it.
-pub(super) async fn store(row: Row) -> Outcome {
-    let store = Store::new(row.count(), Duration::from_millis(2));
-    let (sender, near) = pipe();
-    let session = serve(near, &store);
-    let Connection { frames, output } = Connection::bytes(sender);
-    let (delivered, numbers) = mpsc::channel();
-    let frames = frames.inspect(move |frame| {
-        if let Some(number) = number_in(frame) {
-            delivered.send(number).unwrap();
-        }
-    });
-    let left = async {
-        session.await.unwrap();
-        drain(&store).await
-    };
-    let outcome = Connection { frames: frames.boxed(), output }.play(row, left).await;
-    Outcome { arrived: numbers.try_iter().chain(outcome.arrived).collect(), ..outcome }
 }

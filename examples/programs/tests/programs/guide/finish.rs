@@ -53,7 +53,7 @@ async fn messages_after_a_cut_are_reported(broker: &Broker) {
     sender.assert_stored_or_missing(broker, &missing).await;
 }
 
-/// RabbitMQ never confirms the aborted SEND, so it is overdue before `finish` is first called.
+/// RabbitMQ never confirms the aborted SEND, so unless it is forgotten, it is overdue before `finish`.
 async fn session_ends_after_an_abort(broker: &Broker) {
     for is_removed in [true, false] {
         let mut sender =
@@ -63,15 +63,22 @@ async fn session_ends_after_an_abort(broker: &Broker) {
         sender.connection.client.abort(transaction).unwrap();
         if is_removed {
             sender.receipts.missing.remove(&aborted);
+            sender.connection.client.forget_receipt(aborted);
         }
-        let event = sender.connection.next_event(Some);
-        sender.receipts.handle(&event);
         let is_rabbitmq = matches!(broker.kind, Kind::RabbitMq | Kind::Quorum);
-        assert_eq!(event == Event::ReceiptOverdue(aborted), is_rabbitmq, "{event:?}");
+        if !is_removed {
+            let event = sender.connection.next_event(Some);
+            sender.receipts.handle(&event);
+            assert_eq!(event == Event::ReceiptOverdue(aborted), is_rabbitmq, "{event:?}");
+        }
 
         sender.send_all(None);
-        let missing = if is_rabbitmq && !is_removed { [aborted].into() } else { [].into() };
-        assert_eq!(sender.finish(Some), (CloseReason::Disconnected, missing));
+        let expected = if is_rabbitmq && !is_removed {
+            (CloseReason::Unconfirmed, [aborted].into())
+        } else {
+            (CloseReason::Disconnected, [].into())
+        };
+        assert_eq!(sender.finish(Some), expected);
         assert_eq!(broker.drain(&sender.queue).await.len(), MESSAGES);
     }
 }

@@ -1,11 +1,9 @@
 //! A cumulative ACK from an earlier connection, with chosen ids and with generated ones.
 
-use std::time::Duration;
+use core::time::Duration;
 
 use stomp_proto::server::{ConnectResponse, Delivery, Event, SubscriptionId};
 use stomp_proto::{Server, ServerConfig, Version};
-
-use crate::gateway::header;
 
 /// The docs of `message_id_prefix` describe these results.
 #[test]
@@ -18,7 +16,9 @@ fn late_ack_settles_other_jobs_only_if_it_names_a_message_id_that_was_kept() {
     ] {
         for keeps_id in [true, false] {
             let mut old = Session::open(version, "a-");
-            let id = header(&old.deliver(&[2], keeps_id), name).unwrap().to_owned();
+            let message = old.deliver(&[2], keeps_id);
+            let id =
+                message.lines().find_map(|line| line.strip_prefix(&format!("{name}:"))).unwrap();
             let mut new = Session::open(version, "b-");
             new.deliver(&[0, 1, 2], keeps_id);
             new.receive(&format!("ACK\nsubscription:0\n{id_header}:{id}\n\n\0"));
@@ -47,7 +47,7 @@ impl Session {
         while let Some(event) = self.server.poll_event(Duration::ZERO) {
             match event {
                 Event::Connect { responder, .. } => {
-                    self.server.accept(responder, &ConnectResponse::new("store")).unwrap();
+                    self.server.accept(responder, &ConnectResponse::new("s")).unwrap();
                 }
                 Event::Subscribe { frame, responder } => {
                     self.subscription = Some(frame.subscription());
@@ -68,7 +68,7 @@ impl Session {
                 if keeps_id { builder.message_id(&id) } else { builder.header("job", &id) };
             self.server.deliver(self.subscription.unwrap(), &builder.build(), ()).unwrap();
         }
-        let last = std::iter::from_fn(|| self.server.outbox().next_frame()).last().unwrap();
+        let last = core::iter::from_fn(|| self.server.outbox().next_frame()).last().unwrap();
         String::from_utf8(last.bytes.to_vec()).unwrap()
     }
 }
