@@ -22,7 +22,17 @@
 //!             orders.push(frame.body().clone());
 //!             pair.server.confirm(responder);
 //!         }
-//!         other => panic!("{other:?}"),
+//!         PairEvent::Client(_)
+//!         | PairEvent::Server(
+//!             server::Event::Subscribe { .. }
+//!             | server::Event::Unsubscribe { .. }
+//!             | server::Event::Ack { .. }
+//!             | server::Event::Nack { .. }
+//!             | server::Event::Commit { .. }
+//!             | server::Event::Releasable { .. }
+//!             | server::Event::Disconnect { .. }
+//!             | server::Event::Closed { .. },
+//!         ) => panic!("unexpected {event:?}"),
 //!     }
 //! }
 //! assert_eq!(orders, ["tea"]);

@@ -29,8 +29,8 @@
 //!
 //! **A future that you pass as work must be cancel safe**, because it is dropped whenever an event
 //! comes first. A channel's `recv` is safe. A future that removes a message from a database would lose
-//! that message, so run it in a task of its own and pass on its result through a channel, as the
-//! guide's [store](crate::guide::store) does.
+//! that message, so run it in a task of its own and pass on its result through a channel. The guide
+//! has [more rules for servers](crate::guide::broker#rules-for-your-own-server).
 //!
 //! ## If the peer stops reading
 //!

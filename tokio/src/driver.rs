@@ -67,8 +67,13 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 ///         }
 ///         Event::Disconnect { responder, .. } => server.confirm(responder),
 ///         Event::Closed { reason, .. } => println!("{reason}"),
-///         // Ignoring a request, such as COMMIT, would lose it without the client noticing.
-///         _ => server.fail(None, &ErrorResponse::new("not supported")),
+///         Event::Subscribe { responder, .. }
+///         | Event::Unsubscribe { responder, .. }
+///         | Event::Ack { responder, .. }
+///         | Event::Nack { responder, .. }
+///         | Event::Commit { responder, .. } => server.fail(responder, &ErrorResponse::new("not supported")),
+///         // This server delivers nothing, so it has nothing to release or requeue.
+///         Event::Releasable { .. } => {}
 ///     }
 /// }
 /// # let mut output = String::new();
@@ -141,8 +146,7 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     ///
     /// **`work` must be cancel safe**, because it is dropped whenever an event comes first. A future
     /// that takes a message from a database is not: run it in a task of its own, and pass a channel's
-    /// `recv`, as the guide's [store](https://docs.rs/stomp-proto/latest/stomp_proto/guide/store/)
-    /// does. If `work` is cancel safe, so is this method.
+    /// `recv`. If `work` is cancel safe, so is this method.
     pub async fn next_event_or<W>(
         &mut self,
         work: impl Future<Output = W>,
