@@ -132,8 +132,8 @@ fn acknowledging(version: Version, unacknowledged: usize) -> Round {
             slot = (slot + STRIDE) % unacknowledged;
             let tag = tags[slot];
             let id = match version {
-                Version::V1_2 => format!("id:a{tag}-{slot}"),
-                _ => format!("subscription:0\nmessage-id:{tag}-{slot}"),
+                Version::V1_2 => format!("id:0123456789ab-a{tag}-{slot}"),
+                _ => format!("subscription:0\nmessage-id:0123456789ab-{tag}-{slot}"),
             };
             server.receive(format!("ACK\n{id}\n\n\0").as_bytes());
             match server.poll_event(Duration::ZERO) {

@@ -156,7 +156,7 @@ fn settle_one(unacknowledged: u64) -> impl FnMut() {
         // Each new message reuses the slot that the last ACK has freed.
         let slot = tag % unacknowledged;
         tag += 1;
-        server.receive(format!("ACK\nid:a{tag}-{slot}\n\n\0").as_bytes());
+        server.receive(format!("ACK\nid:0123456789ab-a{tag}-{slot}\n\n\0").as_bytes());
         assert!(matches!(server.poll_event(Duration::ZERO), Some(Event::Ack { .. })));
         deliver(&mut server, subscription, 1);
     }
@@ -167,14 +167,14 @@ fn settle_one(unacknowledged: u64) -> impl FnMut() {
 fn settle_during_transaction(held: u64) -> impl FnMut() {
     let (mut server, subscription) = subscribed(AckMode::Client);
     deliver(&mut server, subscription, held);
-    let ack = format!("ACK\nid:a{held}-{}\ntransaction:t\n\n\0", held - 1);
+    let ack = format!("ACK\nid:0123456789ab-a{held}-{}\ntransaction:t\n\n\0", held - 1);
     server.receive(format!("BEGIN\ntransaction:t\n\n\0{ack}").as_bytes());
     assert!(server.poll_event(Duration::ZERO).is_none());
     let mut tag = held;
     move || {
         tag += 1;
         deliver(&mut server, subscription, 1);
-        server.receive(format!("ACK\nid:a{tag}-{held}\n\n\0").as_bytes());
+        server.receive(format!("ACK\nid:0123456789ab-a{tag}-{held}\n\n\0").as_bytes());
         assert!(matches!(server.poll_event(Duration::ZERO), Some(Event::Ack { .. })));
     }
 }

@@ -26,7 +26,8 @@ pub(crate) fn subscribed(mode: AckMode) -> (Broker, SubscriptionId) {
 pub(crate) fn subscribed_in(version: Version, mode: AckMode) -> (Broker, SubscriptionId) {
     let mut limits = Limits::SERVER;
     limits.max_unacknowledged = 1 << 20;
-    let config = ServerConfig::new().limits(limits);
+    // The prefix is as long as a default one, so it costs the same, but a job can spell its ACKs.
+    let config = ServerConfig::new().limits(limits).message_id_prefix("0123456789ab-");
     let mut server = Server::new(config, Duration::ZERO);
     let connect = "host:h\nheart-beat:10000,10000\n\n\0";
     server.receive(format!("CONNECT\naccept-version:{version}\n{connect}").as_bytes());

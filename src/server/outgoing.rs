@@ -278,11 +278,11 @@ impl<I: Instant, T> Server<I, T> {
             }
             match message_id {
                 Some(id) => head.header(name::MESSAGE_ID.as_bytes(), id.as_bytes())?,
-                None => head.line(name::MESSAGE_ID, |out| write_id(out, generated.message_id())),
+                None => generated.write_message_id(&mut head),
             }
             match ack_id {
                 Some(id) => head.header(name::ACK.as_bytes(), id.as_bytes())?,
-                None if has_ack => head.line(name::ACK, |out| write_id(out, generated.ack_id())),
+                None if has_ack => generated.write_ack_id(&mut head),
                 None => {}
             }
             if long_tail.is_none() {
@@ -325,16 +325,6 @@ impl<I: Instant, T> Server<I, T> {
             _ => RequestError::Ended,
         }
     }
-}
-
-/// Writes a generated id, which needs no escaping.
-#[inline]
-fn write_id(out: &mut BytesMut, [prefix, suffix]: [&[u8]; 2]) {
-    // Even an empty copy would call `memcpy`.
-    if !prefix.is_empty() {
-        out.extend_from_slice(prefix);
-    }
-    out.extend_from_slice(suffix);
 }
 
 /// A MESSAGE that was queued.

@@ -273,9 +273,12 @@ impl<I: Instant> Timers<I> {
     #[inline]
     pub(super) fn check(&mut self, timer: Timer) -> bool {
         let TimerState::Running { due, extensions } = self.get(timer) else { return false };
-        if !self.has_passed(due) {
-            return false;
-        }
+        self.has_passed(due) && self.expire_or_extend(timer, due, extensions)
+    }
+
+    /// Decides what a deadline that has passed means. Returns `true` if the timer has expired.
+    #[cold]
+    fn expire_or_extend(&mut self, timer: Timer, due: I, extensions: u8) -> bool {
         // A process that was paused can resume just after the deadline, before its runtime has seen that
         // the socket is readable.
         let needs_grace = extensions == 0 && self.now > due;

@@ -12,6 +12,7 @@
 use alloc::boxed::Box;
 
 use super::TagAndSlot;
+use crate::codec::HeadWriter;
 use crate::frame::text;
 use crate::server::tables::Index;
 use crate::session::Owner;
@@ -26,11 +27,15 @@ const CONSUMED_MARK: u8 = b'c';
 /// databases that ignore case.
 const DIGITS: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
 
-/// The number of those characters. They hold 60 bits. With more, few ids would fit into
+/// The length of a default prefix: 60 bits and a hyphen. With more, few ids would fit into
 /// `SharedStr::INLINE`, and a client of this crate would allocate for each ACK.
-const DIGIT_COUNT: usize = 12;
+const DEFAULT_PREFIX_LEN: usize = 13;
+
+const MESSAGE_ID_START: &[u8] = b"message-id:";
 
 /// The text that starts each generated id, and tells it from those of other sessions.
+///
+/// It is stored after [`MESSAGE_ID_START`], so that one copy writes both.
 #[derive(Debug, Default)]
 pub(in crate::server) struct IdPrefix(Box<[u8]>);
 
@@ -44,29 +49,34 @@ pub(super) enum AckId {
 }
 
 impl IdPrefix {
-    pub(in crate::server) fn new(prefix: Box<str>) -> Self {
-        Self(prefix.into_boxed_bytes())
+    pub(in crate::server) fn new(prefix: &[u8]) -> Self {
+        Self([MESSAGE_ID_START, prefix].concat().into())
     }
 
     /// Creates the default prefix, which differs for each session.
     pub(in crate::server) fn unique(session: Owner) -> Self {
         let mut number = session.unique_number();
-        let mut prefix = [b'-'; DIGIT_COUNT + 1];
-        for digit in prefix.iter_mut().take(DIGIT_COUNT).rev() {
+        let mut prefix = [b'-'; DEFAULT_PREFIX_LEN];
+        for digit in prefix.iter_mut().rev().skip(1) {
             *digit = DIGITS.get((number % 32) as usize).copied().unwrap_or(b'0');
             number /= 32;
         }
-        Self(prefix.into())
+        Self::new(&prefix)
+    }
+
+    #[inline]
+    fn text(&self) -> &[u8] {
+        self.0.get(MESSAGE_ID_START.len()..).unwrap_or_default()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.text().is_empty()
     }
 
     /// Generates the ids of a delivery. One in `auto` mode has no slot.
     #[inline]
     pub(super) fn generate(&self, tag: u64, index: Option<Index>) -> GeneratedId<'_> {
-        let mut bytes = [0; MAX_SUFFIX_LEN];
+        let mut bytes = [b'\n'; MAX_SUFFIX_LEN + 1];
         let mut write_before = |end: usize, sign: u8, number: u64| {
             let start = text::write_decimal(number, bytes.get_mut(..end).unwrap_or_default()) - 1;
             if let Some(first) = bytes.get_mut(start) {
@@ -81,18 +91,18 @@ impl IdPrefix {
             }
             None => write_before(MAX_SUFFIX_LEN, CONSUMED_MARK, tag),
         };
-        GeneratedId { prefix: &self.0, bytes, start }
+        GeneratedId { prefix: self, bytes, start }
     }
 
     /// Parses a `message-id` of this session's client modes.
     pub(super) fn parse_message_id(&self, id: &str) -> Option<TagAndSlot> {
-        parse_tag_and_slot(id.as_bytes().strip_prefix(&*self.0)?)
+        parse_tag_and_slot(id.as_bytes().strip_prefix(self.text())?)
     }
 
     /// Parses an `ack` id of this session.
     #[inline]
     pub(super) fn parse_ack_id(&self, id: &[u8]) -> Option<AckId> {
-        parse_ack_suffix(id.strip_prefix(&*self.0)?)
+        parse_ack_suffix(id.strip_prefix(self.text())?)
     }
 
     /// Returns whether another session may have generated this `message-id`.
@@ -100,7 +110,7 @@ impl IdPrefix {
     /// Many ids end with two numbers, such as `order-2026-17`, so the other prefix must have the
     /// length of this one.
     pub(super) fn is_foreign_message_id(&self, id: &str) -> bool {
-        let Some((prefix, suffix)) = id.as_bytes().split_at_checked(self.0.len()) else {
+        let Some((prefix, suffix)) = id.as_bytes().split_at_checked(self.text().len()) else {
             return false;
         };
         self.is_sibling(prefix) && parse_tag_and_slot(suffix).is_some()
@@ -115,7 +125,7 @@ impl IdPrefix {
 
     /// Returns whether `other` looks like the prefix of another session of the same server.
     fn is_sibling(&self, other: &[u8]) -> bool {
-        let own = &*self.0;
+        let own = self.text();
         let has_separator = own.last().is_some_and(|last| !last.is_ascii_alphanumeric());
         if has_separator && other.last() != own.last() {
             return false;
@@ -134,21 +144,37 @@ impl IdPrefix {
 /// digits of a `u32`.
 const MAX_SUFFIX_LEN: usize = 32;
 
-/// The generated ids of one delivery. Each is returned in two parts, to be written in order.
+/// The generated ids of one delivery. They need no escaping.
 pub(in crate::server) struct GeneratedId<'a> {
-    prefix: &'a [u8],
-    bytes: [u8; MAX_SUFFIX_LEN],
+    prefix: &'a IdPrefix,
+    /// The suffix at the end, followed by LF.
+    bytes: [u8; MAX_SUFFIX_LEN + 1],
     /// The position of the mark in `bytes`.
     start: usize,
 }
 
 impl GeneratedId<'_> {
-    pub(in crate::server) fn message_id(&self) -> [&[u8]; 2] {
-        [self.prefix, self.bytes.get(self.start + 1..).unwrap_or_default()]
+    /// Returns the prefix and the suffix of the `message-id`.
+    pub(super) fn message_id(&self) -> [&[u8]; 2] {
+        [self.prefix.text(), self.bytes.get(self.start + 1..MAX_SUFFIX_LEN).unwrap_or_default()]
     }
 
-    pub(in crate::server) fn ack_id(&self) -> [&[u8]; 2] {
-        [self.prefix, self.bytes.get(self.start..).unwrap_or_default()]
+    /// Returns the prefix and the suffix of the `ack` id.
+    pub(super) fn ack_id(&self) -> [&[u8]; 2] {
+        [self.prefix.text(), self.bytes.get(self.start..MAX_SUFFIX_LEN).unwrap_or_default()]
+    }
+
+    #[inline]
+    pub(in crate::server) fn write_message_id(&self, head: &mut HeadWriter<'_>) {
+        head.raw(&self.prefix.0);
+        head.raw(self.bytes.get(self.start + 1..).unwrap_or_default());
+    }
+
+    #[inline]
+    pub(in crate::server) fn write_ack_id(&self, head: &mut HeadWriter<'_>) {
+        head.raw(b"ack:");
+        head.raw(self.prefix.text());
+        head.raw(self.bytes.get(self.start..).unwrap_or_default());
     }
 }
 
@@ -200,7 +226,7 @@ mod tests {
     #[test]
     fn generated_id_round_trips() {
         for prefix in ["", "a1-"] {
-            let ids = IdPrefix::new(prefix.into());
+            let ids = IdPrefix::new(prefix.as_bytes());
             for (tag, index, text) in [
                 (1, 0, "1-0"),
                 (90, 305, "90-305"),

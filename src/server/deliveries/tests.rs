@@ -18,7 +18,7 @@ fn search(deliveries: &Deliveries<()>, transaction: Option<u64>) -> Search<'_, (
 
 #[test]
 fn generated_id_is_available_settled_or_unknown() {
-    let mut deliveries = Deliveries::new(IdPrefix::new("".into()));
+    let mut deliveries = Deliveries::new(IdPrefix::new(b""));
     let to = receiver(0, AckScope::Individual);
     let open = |tag, index| Available { tag, index, list: 0 };
     deliveries.insert(to, ChosenIds::default(), ());
@@ -41,7 +41,7 @@ fn generated_id_is_available_settled_or_unknown() {
 
 #[test]
 fn chosen_id_replaces_the_generated_one() {
-    let mut deliveries = Deliveries::new(IdPrefix::new("".into()));
+    let mut deliveries = Deliveries::new(IdPrefix::new(b""));
     let ids = ChosenIds { message_id: Some("9-9".into()), ack_id: Some("a9-9".into()) };
     deliveries.insert(receiver(0, AckScope::Individual), ids, ());
     let search = search(&deliveries, None);
@@ -52,7 +52,7 @@ fn chosen_id_replaces_the_generated_one() {
 
 #[test]
 fn transacted_copies_are_skipped_until_abort() {
-    let mut all = Deliveries::new(IdPrefix::new("".into()));
+    let mut all = Deliveries::new(IdPrefix::new(b""));
     let mut holds = Vec::new();
     let copy = |list| Available { tag: u64::from(list) + 1, index: list, list };
     for list in 0..5 {
@@ -95,7 +95,7 @@ proptest! {
     fn in_any_order_each_delivery_is_settled_once_and_oldest_first(
         operations in prop::collection::vec((0..16u8, 0..3u32, 0..3u64, 0..4usize), 0..80),
     ) {
-        let mut all = Deliveries::new(IdPrefix::new("".into()));
+        let mut all = Deliveries::new(IdPrefix::new(b""));
         let mut rows = Vec::<Row>::new();
         let mut holds = Vec::<Hold>::new();
         for (operation, list, transaction, position) in operations {
