@@ -157,11 +157,17 @@ pub enum Error {
     /// The client disconnected or gave up reconnecting.
     Closed,
     /// The acknowledgement or UNSUBSCRIBE was not sent, because it cannot take effect: the subscription has
-    /// ended, the message was already settled in another way, or another client received it.
+    /// ended, the message was already settled in another way, or another client received it. `nack`
+    /// also returns it in `auto` mode, where the broker has already deleted the message.
     ///
     /// [`Message::ack`](crate::Message::ack) also returns it while an open transaction has the message's
     /// ACK or NACK. [Abort that transaction](crate::guide#acknowledging-in-a-transaction) first.
     Stale,
+    /// The NACK was not sent, because Artemis would delete the message. See
+    /// [`Message::nack`](crate::Message::nack).
+    NackWouldDiscard,
+    /// The durable subscription was not made, because the broker needs a `client-id` in CONNECT.
+    MissingClientId,
 }
 
 /// The reason the connection task failed a call. The handles convert it to a [`SendError`] or an
@@ -182,6 +188,8 @@ pub(crate) enum CallError {
     Refused(RequestError),
     Closed,
     Stale,
+    NackWouldDiscard,
+    MissingClientId,
 }
 
 impl CallError {
@@ -207,7 +215,6 @@ impl From<UsageError> for CallError {
 
 impl From<CallError> for SendError {
     fn from(error: CallError) -> Self {
-        debug_assert!(error != CallError::Stale, "a message to send cannot be stale");
         match error {
             CallError::Rejected { message, explanation } => Self::Rejected { message, explanation },
             CallError::Lost { received } => Self::Unknown { received },
@@ -215,7 +222,10 @@ impl From<CallError> for SendError {
             CallError::Expired => Self::Expired,
             CallError::Refused(error) => Self::Refused(error),
             CallError::Closed => Self::Closed,
-            CallError::Stale => Self::Unknown { received: false },
+            CallError::Stale | CallError::NackWouldDiscard | CallError::MissingClientId => {
+                debug_assert!(false, "a SEND cannot fail with {error:?}");
+                Self::Unknown { received: false }
+            }
         }
     }
 }
@@ -224,6 +234,8 @@ impl From<CallError> for Error {
     fn from(error: CallError) -> Self {
         match error {
             CallError::Stale => Self::Stale,
+            CallError::NackWouldDiscard => Self::NackWouldDiscard,
+            CallError::MissingClientId => Self::MissingClientId,
             error => SendError::from(error).into(),
         }
     }
@@ -327,6 +339,15 @@ impl fmt::Display for Error {
             Self::Expired => SendError::Expired.fmt(f),
             Self::Stale => f.write_str(
                 "subscription has ended, or the message is already settled or belongs to another client",
+            ),
+            Self::NackWouldDiscard => f.write_str(
+                "NACK was not sent, because Artemis would delete the message; `forward` it to \
+                 another queue and `ack` it, or discard it with \
+                 `nack_with(&[(\"requeue\", \"false\")])`",
+            ),
+            Self::MissingClientId => f.write_str(
+                "a durable subscription needs a client id on this broker; set one that no other \
+                 connection uses, with `Config::header(\"client-id\", …)`",
             ),
             Self::TimedOut => f.write_str(
                 "request was not answered in time (`receipt_timeout` or `Request::timeout`)",

@@ -123,6 +123,8 @@ pub(crate) struct Peer {
     pub(crate) timing: Option<HeartBeatTiming>,
     /// Whether the latest connection is a WebSocket.
     pub(crate) is_websocket: bool,
+    /// Whether the latest CONNECT has a `client-id`.
+    pub(crate) has_client_id: bool,
     /// Whether a receipt has arrived in any session. Spring's simple broker sends none.
     pub(crate) sends_receipts: bool,
 }
@@ -188,9 +190,10 @@ impl Peer {
 
     /// Returns the heart-beat timing for this server.
     pub(crate) fn heart_beat_timing(&self) -> HeartBeatTiming {
+        let silent_intervals = self.broker().silent_intervals.max(self.endpoint().silent_intervals);
         let mut timing = self.timing.unwrap_or(HeartBeatTiming {
             // One more interval is the margin for a late heart-beat.
-            timeout_intervals: self.broker().silent_intervals + 1,
+            timeout_intervals: silent_intervals + 1,
             ..HeartBeatTiming::default()
         });
         // Spring's relay does not forward frames for `/app`, so its broker would see a busy client

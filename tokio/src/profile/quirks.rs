@@ -12,15 +12,15 @@ use super::Profile;
 pub(crate) struct Quirks {
     pub(super) profile: Profile,
     /// The start of the `server` header of CONNECTED, if the server identifies itself.
-    pub(super) name: Option<&'static str>,
+    pub(crate) name: Option<&'static str>,
 
     // Quirks of the endpoint that the client connects to. See `Peer::endpoint`.
     /// Whether it may forward frames to a broker, whose CONNECTED it then passes on.
-    pub(super) is_relay: bool,
+    pub(crate) is_relay: bool,
     /// Whether it answers a `receipt` header.
     pub(crate) sends_receipts: bool,
     /// Whether a MESSAGE can lack the `ack` header that STOMP 1.2 requires.
-    pub(super) omits_ack_header: bool,
+    pub(crate) omits_ack_header: bool,
     /// Whether its ERROR frames are known well enough that an unknown one need not be a refusal.
     pub(super) has_known_errors: bool,
     /// Whether it corrupts a body that is not UTF-8 on the way to its subscribers, unless
@@ -46,7 +46,8 @@ pub(crate) struct Quirks {
     // Quirks of the broker that holds the queues. See `Peer::broker`.
     /// How long it tolerates an idle client that has negotiated no heart-beats.
     pub(crate) idle_timeout: Option<Duration>,
-    /// For how many whole heart-beat intervals it can be silent although it is healthy.
+    /// For how many whole heart-beat intervals it can be silent although it is healthy. A relay can
+    /// be silent for its own reasons, so the larger number counts.
     pub(super) silent_intervals: u32,
     /// Whether `reply-to` opens a temporary queue. Such a broker refuses a SUBSCRIBE to it.
     pub(crate) opens_temp_queues: bool,
@@ -54,6 +55,13 @@ pub(crate) struct Quirks {
     /// The header of an UNSUBSCRIBE that deletes a durable subscription, if that is refused while
     /// the subscription is active.
     pub(crate) inactive_durable_header: Option<&'static str>,
+    /// The header of SUBSCRIBE that names a durable subscription of the connection's `client-id`.
+    /// Without one, `id` and RabbitMQ's queue flags make a subscription durable.
+    pub(crate) durable_name_header: Option<&'static str>,
+    /// Whether a name without a slash can be a topic. Otherwise it is a queue.
+    pub(crate) has_unprefixed_topics: bool,
+    /// Whether it treats NACK as ACK.
+    pub(crate) nack_discards: bool,
     /// Whether a NACK in `client` mode also covers the earlier messages of its subscription.
     pub(crate) nack_is_cumulative: bool,
     /// Whether a cumulative ACK also settles the messages of other subscriptions, including those
@@ -123,6 +131,9 @@ pub(super) const GENERIC: Quirks = Quirks {
     opens_temp_queues: false,
     prefetch: Prefetch::Count,
     inactive_durable_header: None,
+    durable_name_header: None,
+    has_unprefixed_topics: false,
+    nack_discards: false,
     nack_is_cumulative: true,
     cumulative_ack_spans_subscriptions: false,
     ack_overrides_open_acks: false,
@@ -160,6 +171,9 @@ const ARTEMIS: Quirks = Quirks {
     keeps_transaction_ids: true,
     idle_timeout: Some(Duration::from_secs(60)),
     prefetch: Prefetch::Window { message_len: 1024 },
+    durable_name_header: Some("durable-subscription-name"),
+    has_unprefixed_topics: true,
+    nack_discards: true,
     applies_acks_at_once: true,
     accepts_late_acks: false,
     delivers_after_unsubscribe: true,
@@ -173,6 +187,7 @@ const ACTIVEMQ: Quirks = Quirks {
     delays_small_writes: true,
     silent_intervals: 2,
     inactive_durable_header: Some("activemq.subscriptionName"),
+    durable_name_header: Some("activemq.subscriptionName"),
     nack_is_cumulative: false,
     ack_overrides_open_acks: true,
     keeps_transacted_messages: true,
@@ -191,6 +206,8 @@ const SPRING: Quirks = Quirks {
     needs_binary_type: true,
     has_known_errors: true,
     websocket_max_message_len: Some(8000),
+    // One subscriber that does not read stalls the other sessions for 20 s.
+    silent_intervals: 2,
     ..GENERIC
 };
 

@@ -5,6 +5,6 @@ pub(crate) mod websocket;
 
 pub use stomp_proto::driver::{Received, Transport};
 
-pub(crate) use self::stream::ignore_reset;
 pub use self::stream::{ByteStream, configure_tcp};
+pub(crate) use self::stream::{enable_keepalive, ignore_reset};
 pub use self::websocket::WebSocket;

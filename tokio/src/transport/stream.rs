@@ -3,9 +3,11 @@
 use core::fmt;
 use core::pin::{Pin, pin};
 use core::task::{Context, Poll};
+use core::time::Duration;
 use std::io::{self, ErrorKind};
 
 use bytes::{BufMut, BytesMut};
+use socket2::{SockRef, TcpKeepalive};
 use stomp_proto::Outbox;
 use stomp_proto::driver::{Received, Transport};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -18,7 +20,13 @@ const READ_LEN: usize = 16 << 10;
 /// and filling that would exceed the inbox limit by as much.
 const MAX_READ_LEN: usize = 64 << 10;
 
+/// The idle time before the first TCP keepalive probe. The usual default of two hours outlasts NAT entries.
+const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
+
 /// Sets the socket options that suit a STOMP connection, including one under TLS or WebSocket.
+///
+/// TCP keepalive detects a vanished peer. It probes after 60 idle seconds and then, on most platforms,
+/// every 10 s.
 ///
 /// `TCP_NODELAY` sends small frames without delay. On Linux and Android, `TCP_NOTSENT_LOWAT` limits
 /// the unsent bytes in the kernel to 16 KiB. Without it the kernel accepts megabytes, which hides
@@ -33,10 +41,30 @@ const MAX_READ_LEN: usize = 64 << 10;
 pub fn configure_tcp(socket: &TcpStream) -> io::Result<()> {
     // Some sandboxes lack this option, and the connection works without it.
     #[cfg(any(target_os = "linux", target_os = "android"))]
-    if let Err(error) = socket2::SockRef::from(socket).set_tcp_notsent_lowat(16 << 10) {
+    if let Err(error) = SockRef::from(socket).set_tcp_notsent_lowat(16 << 10) {
         tracing::debug!(%error, "cannot set TCP_NOTSENT_LOWAT");
     }
+    enable_keepalive(socket);
     ignore_reset(socket.set_nodelay(true))
+}
+
+pub(crate) fn enable_keepalive(socket: &TcpStream) {
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_TIME);
+    // With the usual 75 s between probes, a dead peer would go unnoticed for twelve minutes. Not
+    // every platform lets a socket choose the interval.
+    #[cfg(any(
+        target_os = "android",
+        target_os = "freebsd",
+        target_os = "ios",
+        target_os = "linux",
+        target_os = "macos",
+        target_os = "netbsd",
+        target_os = "windows",
+    ))]
+    let keepalive = keepalive.with_interval(Duration::from_secs(10));
+    if let Err(error) = SockRef::from(socket).set_tcp_keepalive(&keepalive) {
+        tracing::debug!(%error, "cannot enable TCP keepalive");
+    }
 }
 
 /// Ignores the refusal of an option by a socket that the peer has reset: `EINVAL` on macOS, and

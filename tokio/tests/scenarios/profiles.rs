@@ -254,7 +254,7 @@ async fn activemq_may_be_silent_for_three_intervals_unless_the_timing_is_set() {
             &[(ACTIVEMQ, 30), (RABBITMQ, 20), (ARTEMIS, 20), (ACTIVEMQ, 30)],
         ),
         (with_heart_beats.clone().profile(Profile::ActiveMq), &[("", 30)]),
-        (with_heart_beats.clone().profile(Profile::Spring), &[(ACTIVEMQ, 30), ("", 20)]),
+        (with_heart_beats.clone().profile(Profile::Spring), &[(ACTIVEMQ, 30), ("", 30)]),
         (with_heart_beats.heart_beat_timing(HeartBeatTiming::default()), &[(ACTIVEMQ, 20)]),
     ];
     for (config, sessions) in cases {

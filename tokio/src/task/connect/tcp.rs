@@ -5,36 +5,14 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::io;
 
-use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::transport::ignore_reset;
+use crate::transport::{enable_keepalive, ignore_reset};
 
 /// The delay before the next address is tried in parallel (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
-
-/// The idle time before the first TCP keepalive probe. The usual default of two hours outlasts NAT entries.
-const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
-
-/// Returns the keepalive settings. With the usual 75 s between probes, a dead peer would go unnoticed
-/// for twelve minutes.
-fn keepalive() -> TcpKeepalive {
-    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_TIME);
-    // Not every platform lets a socket choose the interval.
-    #[cfg(any(
-        target_os = "android",
-        target_os = "freebsd",
-        target_os = "ios",
-        target_os = "linux",
-        target_os = "macos",
-        target_os = "netbsd",
-        target_os = "windows",
-    ))]
-    let keepalive = keepalive.with_interval(Duration::from_secs(10));
-    keepalive
-}
 
 /// The IP addresses of a host that are left to try in this connection attempt, or `None` until one
 /// address has accepted a connection.
@@ -58,9 +36,7 @@ impl Candidates {
         self.0 = Some(addresses);
         // A request is often one small frame, which Nagle's algorithm would delay.
         ignore_reset(socket.set_nodelay(true))?;
-        if let Err(error) = SockRef::from(&socket).set_tcp_keepalive(&keepalive()) {
-            tracing::debug!(%error, "cannot enable TCP keepalive");
-        }
+        enable_keepalive(&socket);
         Ok(socket)
     }
 }
@@ -111,6 +87,8 @@ where
 
 #[cfg(test)]
 mod tests {
+    use socket2::SockRef;
+
     use super::*;
 
     /// Opens no socket. Port 1 is silent, port 2 refuses, and the others answer.
@@ -142,8 +120,12 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let socket = Candidates::default().connect("127.0.0.1", port).await.unwrap();
-        assert!(SockRef::from(&socket).keepalive().unwrap() && socket.nodelay().unwrap());
-        #[cfg(target_os = "linux")]
-        assert_eq!(SockRef::from(&socket).tcp_keepalive_interval().unwrap().as_secs(), 10);
+        let (accepted, _) = listener.accept().await.unwrap();
+        crate::transport::configure_tcp(&accepted).unwrap();
+        for socket in [socket, accepted] {
+            assert!(SockRef::from(&socket).keepalive().unwrap() && socket.nodelay().unwrap());
+            #[cfg(target_os = "linux")]
+            assert_eq!(SockRef::from(&socket).tcp_keepalive_interval().unwrap().as_secs(), 10);
+        }
     }
 }
