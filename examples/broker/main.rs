@@ -8,7 +8,7 @@
 //! passcode in `BROKER_PASSCODE`. Without that variable the broker accepts any login, and therefore
 //! listens only on a loopback address.
 
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program reports to its user")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program reports to its user")]
 
 pub(crate) mod connection;
 pub(crate) mod queues;

@@ -273,7 +273,11 @@ impl Broker {
         let queues = Arc::clone(&self.0);
         let session = thread::spawn(move || {
             let mut connection = Connection::new(accepted, config, &queues, Some("hush")).unwrap();
-            (0..).take_while(|_: &usize| connection.step()).count()
+            let mut steps = 0;
+            while connection.step() {
+                steps += 1;
+            }
+            steps
         });
         Peer { socket: BufReader::new(socket), session }
     }
