@@ -8,18 +8,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address: Address = url.parse()?;
     eprintln!("waiting for the broker at {address}");
     let client = Config::recommended(address).header("client-id", "reader").connect().await?;
-    let key = "activemq.subscriptionName";
-    let name = "news";
-    // If the subscription exists already, `auto` mode would consume its backlog here.
-    client.subscribe("/topic/news").header(key, name).ack_on_take().await?.unsubscribe().await?;
+    client.subscribe("/topic/news").durable("news").await?.unsubscribe().await?;
 
     // The broker keeps this for the inactive subscription, as a JMS `TextMessage`.
     let send = client.send("/topic/news").header("persistent", "true");
     send.content_length(ContentLength::Omit).body("headline").await?;
 
-    let mut news = client.subscribe("/topic/news").header(key, name).ack_on_take().await?;
+    let mut news = client.subscribe("/topic/news").durable("news").await?;
     println!("{:?}", news.next().await.ok_or("subscription ended")?.body());
-    news.unsubscribe_with(&[(key, name)]).await?; // Deletes the subscription and its backlog.
+    // This deletes the subscription and its backlog.
+    news.unsubscribe_with(&[("activemq.subscriptionName", "news")]).await?;
     client.disconnect().await;
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Passes a message through an anycast queue on Artemis.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
-use stomp_tokio::{AckMode, Address, Config};
+use stomp_tokio::{Address, Config};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -11,11 +11,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let send = client.send("orders").header("destination-type", "ANYCAST");
     send.header("persistent", "true").body("order 1").await?;
 
-    let subscribe = client.subscribe("orders").header("subscription-type", "ANYCAST");
-    let mut orders = subscribe.ack_mode(AckMode::ClientIndividual).prefetch(1).await?;
+    let mut orders = client.subscribe("orders").header("subscription-type", "ANYCAST").await?;
     let order = orders.next().await.ok_or("subscription ended")?;
     println!("{:?}", order.body());
-    order.ack().await?;
     client.disconnect().await;
     Ok(())
 }

@@ -3,13 +3,11 @@
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost".to_owned());
     let client = stomp_tokio::Config::new(url.parse()?).connect().await?;
-    // Prefetch only as many messages as you will take.
-    let mut greetings = client.subscribe("/queue/greetings").ack_on_take().prefetch(1).await?;
+    let mut greetings = client.subscribe("/queue/greetings").await?;
     client.send("/queue/greetings").body("hello").await?;
     println!("{:?}", greetings.next().await.ok_or("subscription ended")?.body());
-    drop(greetings);
     client.disconnect().await;
     Ok(())
 }

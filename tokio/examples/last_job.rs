@@ -4,7 +4,7 @@ use stomp_tokio::{AckMode, Address, Client, Config, Error, Message, Subscription
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost".to_owned());
     let address: Address = url.parse()?;
     eprintln!("waiting for the broker at {address}");
     let client = Config::recommended(address).connect().await?;

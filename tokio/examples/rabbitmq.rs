@@ -1,21 +1,18 @@
 //! Passes a persistent message through a RabbitMQ queue.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
-use stomp_tokio::{AckMode, Address, Config};
+use stomp_tokio::{Address, Config};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost".to_owned());
     let address: Address = url.parse()?;
     eprintln!("waiting for the broker at {address}");
     let client = Config::recommended(address).connect().await?;
     client.send("/queue/orders").header("persistent", "true").body("order 1").await?;
 
-    let mut orders =
-        client.subscribe("/queue/orders").ack_mode(AckMode::ClientIndividual).prefetch(1).await?;
+    let mut orders = client.subscribe("/queue/orders").await?;
     let order = orders.next().await.ok_or("subscription ended")?;
     println!("{:?}", order.body());
-    order.ack().await?;
-    drop(orders);
     client.disconnect().await;
     Ok(())
 }

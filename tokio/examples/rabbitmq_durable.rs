@@ -1,26 +1,18 @@
 //! Reads a topic through a durable subscription, which stays when the program exits.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
-use stomp_tokio::{AckMode, Address, Config};
+use stomp_tokio::{Address, Config};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
-    let id = std::env::args().nth(2).unwrap_or("billing-orders".to_owned());
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost".to_owned());
+    let name = std::env::args().nth(2).unwrap_or("billing-orders".to_owned());
     let address: Address = url.parse()?;
     eprintln!("waiting for the broker at {address}");
     let client = Config::recommended(address).connect().await?;
-    let mut orders = client
-        .subscribe("/topic/orders")
-        .id(id)
-        .header("durable", "true")
-        .header("auto-delete", "false")
-        .ack_mode(AckMode::ClientIndividual)
-        .prefetch(8)
-        .await?;
+    let mut orders = client.subscribe("/topic/orders").durable(name).await?;
     eprintln!("subscribed");
     while let Some(order) = orders.next().await {
         println!("{:?}", order.body());
-        let _ = order.ack().await; // If this fails, the broker delivers the order again.
     }
     client.disconnect().await;
     orders.end_reason().map_or(Ok(()), |reason| Err(reason.into()))

@@ -6,7 +6,7 @@ use stomp_tokio::{Address, CloseReason, Config, ConnectError, Failure, State};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost".to_owned());
     let address: Address = url.parse()?;
     eprintln!("waiting for the broker at {address}");
     let client = Config::recommended(address).connect().await?;
@@ -16,7 +16,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             watcher.disconnect().await; // Ends the subscriptions, and fails the pending calls.
         }
     });
-    let mut news = client.subscribe("/queue/news").ack_on_take().await?;
+    let mut news = client.subscribe("/queue/news").await?;
     while let Some(message) = news.next().await {
         println!("{:?}", message.body());
     }

@@ -2,13 +2,13 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
 use std::time::Duration;
 
-use stomp_tokio::{AckMode, Address, Client, Config, Message};
+use stomp_tokio::{Address, Client, Config, Message};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
 #[tokio::main]
 async fn main() -> Result<(), Error> {
-    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost".to_owned());
     let queue = std::env::args().nth(2).unwrap_or("/queue/jobs".to_owned());
     let address: Address = url.parse()?;
     eprintln!("waiting for the broker at {address}");
@@ -17,7 +17,7 @@ async fn main() -> Result<(), Error> {
 }
 
 pub(crate) async fn work(client: Client, queue: &str, stop: impl Future) -> Result<(), Error> {
-    let mut jobs = client.subscribe(queue).ack_mode(AckMode::ClientIndividual).prefetch(8).await?;
+    let mut jobs = client.subscribe(queue).prefetch(8).await?;
     tokio::pin!(stop);
     loop {
         tokio::select! {
@@ -37,10 +37,6 @@ pub(crate) async fn work(client: Client, queue: &str, stop: impl Future) -> Resu
 }
 
 async fn finish(job: Message) {
-    if job.is_stale() {
-        return; // Its connection was lost, so the queue delivers it again.
-    }
     tokio::time::sleep(Duration::from_millis(100)).await; // Your work goes here.
     println!("{:?}", job.body());
-    let _ = job.ack().await; // If this fails, the queue delivers the job again.
 }

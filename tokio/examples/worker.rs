@@ -1,13 +1,13 @@
 //! A worker that answers jobs, and survives outages and undeliverable results.
 #![allow(clippy::print_stderr, reason = "reports each timeout")]
 
-use stomp_tokio::{AckMode, Client, Config, Message, Resend, SendError};
+use stomp_tokio::{Client, Config, Message, Resend, SendError};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
 #[tokio::main]
 async fn main() -> Result<(), Error> {
-    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost/%2F".to_owned());
+    let url = std::env::args().nth(1).unwrap_or("stomp://guest:guest@localhost".to_owned());
     let config = Config::recommended(url.parse()?).wait_for_broker(false);
     // Longer than the largest result takes to upload.
     work(config.receipt_timeout(std::time::Duration::from_secs(30))).await
@@ -17,19 +17,14 @@ pub(crate) async fn work(config: Config) -> Result<(), Error> {
     // A rejected SEND ends its connection. With only one, the job could never be acknowledged.
     let consumer = config.clone().connect().await?;
     let producer = config.resend(Resend::AtLeastOnce).connect().await?;
-    let mut jobs =
-        consumer.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual).prefetch(32).await?;
+    let mut jobs = consumer.subscribe("/queue/jobs").await?;
     while let Some(job) = jobs.next().await {
-        if job.is_stale() {
-            continue; // Its connection was lost, so the queue delivers it again.
-        }
         let result = job.body().to_ascii_uppercase();
         let to = job.header("reply-to").unwrap_or("/queue/results".into());
         if publish(&producer, &job, &to, &result).await.is_err() {
             // If this fails too, the worker exits and the job goes back to its queue.
             publish(&producer, &job, "/queue/jobs.failed", job.body()).await?;
         }
-        let _ = job.ack().await; // If this fails, the queue delivers the job again.
     }
     tokio::join!(consumer.disconnect(), producer.disconnect());
     jobs.end_reason().map_or(Ok(()), |reason| Err(reason.into()))

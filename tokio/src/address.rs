@@ -10,15 +10,17 @@ use crate::credentials::Credentials;
 
 /// The address of a broker, from a URL such as `stomp://user:passcode@host:61613/vhost`.
 ///
-/// | scheme | features | default port | the path is | default virtual host |
-/// |---|---|---|---|---|
-/// | `stomp://` | | 61613 | the virtual host | the host name |
-/// | `stomps://`, `stomp+ssl://` | `tls` | 61614 | the virtual host | the host name |
-/// | `ws://` | `websocket` | 80 | the HTTP path and query | `/` |
-/// | `wss://` | `tls`, `websocket` | 443 | the HTTP path and query | `/` |
+/// | scheme | features | default port | the path is |
+/// |---|---|---|---|
+/// | `stomp://` | | 61613 | the virtual host |
+/// | `stomps://`, `stomp+ssl://` | `tls` | 61614 | the virtual host |
+/// | `ws://` | `websocket` | 80 | the HTTP path and query |
+/// | `wss://` | `tls`, `websocket` | 443 | the HTTP path and query |
 ///
-/// ActiveMQ and Artemis expect the host name. The default virtual host of RabbitMQ is `/`: write it
-/// as `%2F`, as in `stomp://localhost/%2F`. In a user or a passcode, write `#`, `/` and `?` as `%23`, `%2F` and
+/// The default virtual host is `/`, which suits RabbitMQ, ActiveMQ, Artemis and `stomp-broker`. If a server
+/// wants its host name instead, repeat that as the path, as in `stomp://broker/broker`.
+///
+/// In a user or a passcode, write `#`, `/` and `?` as `%23`, `%2F` and
 /// `%3F`, or pass them unescaped to [`Config::login`](crate::Config::login) and
 /// [`Config::passcode`](crate::Config::passcode).
 ///
@@ -138,8 +140,7 @@ impl FromStr for Address {
             host => host.to_string(),
         };
         let virtual_host = match url.path().strip_prefix('/').unwrap_or_default() {
-            _ if is_websocket => "/".to_owned(),
-            "" => name.clone(),
+            path if is_websocket || path.is_empty() => "/".to_owned(),
             path => decode(path)?,
         };
         let credentials = match (url.username(), url.password()) {
@@ -253,7 +254,7 @@ mod tests {
         assert_eq!(address.credentials, Some(Credentials::new("al:ce", "hu/sh")));
         assert_eq!(format!("{address:?} {address}"), "Address(broker:61614) broker:61614");
         let address: Address = "stomp://[::1]".parse().unwrap();
-        assert_eq!((&*address.host, address.port, &*address.virtual_host), ("::1", 61613, "::1"));
+        assert_eq!((&*address.host, address.port, &*address.virtual_host), ("::1", 61613, "/"));
         assert_eq!(address.credentials, None);
     }
 

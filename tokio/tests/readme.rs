@@ -37,7 +37,7 @@ use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
 use stomp_test::peer::ClosedPort;
 use stomp_tokio::{
-    Backoff, Client, Config, ConnectError, ConnectionEvent, Profile, SendError, testing,
+    Backoff, Client, Config, ConnectError, ConnectionEvent, HeartBeat, Profile, SendError, testing,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional, duplex};
 use tokio::net::{TcpListener, TcpStream};
@@ -63,7 +63,7 @@ async fn start_broker() -> SocketAddr {
 }
 
 fn local_url(address: SocketAddr) -> String {
-    format!("stomp://guest:guest@{address}/%2F")
+    format!("stomp://guest:guest@{address}")
 }
 
 /// Forwards connections to `broker`. Aborting it closes them and the port, as a crash would.
@@ -270,19 +270,21 @@ async fn the_worker_ends_with_an_error_when_there_is_no_broker() {
 
 #[tokio::test(start_paused = true)]
 async fn the_worker_finishes_all_jobs_after_its_sends_have_timed_out() {
-    let broker = testing::Broker::strict();
-    tokio::spawn(worker::work(broker.config().receipt_timeout(Duration::from_secs(30))));
-    (0..100).for_each(|_| broker.put("/queue/jobs", "job"));
-    while broker.waiting("/queue/results") == 0 {
-        tokio::task::yield_now().await;
-    }
-    broker.pause();
+    // The worker's first connection is its consumer. Only the producer's broker freezes.
+    let (jobs, results) = (testing::Broker::strict(), testing::Broker::strict());
+    let brokers = std::sync::Mutex::new(vec![results.clone(), jobs.clone()]);
+    let config = jobs.config().heart_beat(HeartBeat::NONE).receipt_timeout(Duration::from_secs(30));
+    let open = move |_| core::future::ready(Ok(brokers.lock().unwrap().pop().unwrap().open()));
+    tokio::spawn(worker::work(config.connector(open)));
+    sleep(Duration::from_secs(1)).await;
+    results.pause();
+    (0..100).for_each(|_| jobs.put("/queue/jobs", "job"));
     sleep(Duration::from_secs(1200)).await;
-    broker.start();
+    results.start();
     sleep(Duration::from_secs(60)).await;
-    assert_eq!(broker.waiting("/queue/jobs") + broker.unacknowledged("/queue/jobs"), 0);
-    assert!(broker.waiting("/queue/results") > 100, "a result that timed out is sent again");
-    assert_eq!(broker.waiting("/queue/jobs.failed"), 0);
+    assert_eq!(jobs.waiting("/queue/jobs") + jobs.unacknowledged("/queue/jobs"), 0);
+    assert!(results.waiting("/queue/results") > 100, "a result that timed out is sent again");
+    assert_eq!(results.waiting("/queue/jobs.failed"), 0);
 }
 
 /// Runs again in a child process to read its stderr. The example's own process would need 30 s.

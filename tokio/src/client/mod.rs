@@ -28,6 +28,7 @@ use crate::config::Config;
 use crate::error::{ConnectError, Error};
 use crate::events::{ConnectionEvent, State};
 use crate::task::call::{Instruction, Operation};
+use crate::task::in_hand::TaskId;
 use crate::task::signals::LossCursor;
 use crate::task::{self, Claim, Shared};
 
@@ -42,7 +43,7 @@ use crate::task::{self, Claim, Shared};
 ///
 /// ```no_run
 /// # async fn run() -> Result<(), Box<dyn std::error::Error>> {
-/// let client = stomp_tokio::Client::connect("stomp://guest:guest@localhost/%2F").await?;
+/// let client = stomp_tokio::Client::connect("stomp://guest:guest@localhost").await?;
 /// client.send("/queue/a").body("hello").await?;
 /// client.disconnect().await;
 /// # Ok(())
@@ -76,7 +77,7 @@ impl Config {
     /// ```no_run
     /// # #[cfg(unix)]
     /// # async fn connect() -> Result<(), Box<dyn std::error::Error>> {
-    /// let client = stomp_tokio::Config::new("stomp://guest:guest@broker/%2F".parse()?)
+    /// let client = stomp_tokio::Config::new("stomp://guest:guest@broker".parse()?)
     ///     .connect_with(|_address| tokio::net::UnixStream::connect("/run/broker.sock"))
     ///     .await?;
     /// # Ok(())
@@ -145,17 +146,15 @@ impl Client {
     /// Returns a builder for a subscription to `destination`. Await the builder to subscribe.
     ///
     /// ```
-    /// use stomp_tokio::AckMode;
     /// # use std::time::Duration;
     /// # use tokio::time::sleep;
+    /// # async fn handle(_: &stomp_tokio::Message) -> Result<(), stomp_tokio::Error> {
+    /// #     Ok(sleep(Duration::from_secs(2)).await)
+    /// # }
     /// # async fn work(client: stomp_tokio::Client) -> Result<(), stomp_tokio::Error> {
-    /// let subscribe = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
-    /// // Each reconnect counts towards the delivery limit of every prefetched job.
-    /// let mut jobs = subscribe.prefetch(1).await?;
+    /// let mut jobs = client.subscribe("/queue/jobs").await?;
     /// while let Some(job) = jobs.next().await {
-    ///     // Handle the job here.
-    /// #   sleep(Duration::from_secs(2)).await;
-    ///     let _ = job.ack().await; // If this fails, the queue delivers the job again.
+    ///     handle(&job).await?;
     /// }
     /// # Ok(())
     /// # }
@@ -176,6 +175,28 @@ impl Client {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// # The default mode
+    ///
+    /// A queue delivers [one message at a time](Subscribe::prefetch). **It is acknowledged when you
+    /// ask for the next one**, or earlier by its [`ack`](Message::ack), by
+    /// [`unsubscribe`](Subscription::unsubscribe) or by [`disconnect`](Self::disconnect). Dropping
+    /// the subscription acknowledges nothing, so after `?`, a panic or a kill, the job comes back.
+    ///
+    /// * If you spawn your handlers or collect a batch, choose
+    ///   [`ClientIndividual`](Subscribe::ack_mode) and call `ack`.
+    /// * If you give up on a job and then go on or disconnect, call [`nack`](Message::nack).
+    ///
+    /// This applies to every subscription that may read a queue:
+    ///
+    /// * `/queue/…` and `/amq/queue/…`, except RabbitMQ's direct reply-to;
+    /// * a name without a slash, or with `::`;
+    /// * one that is [durable](Subscribe::durable), or has `x-queue-name` or
+    ///   `subscription-type:ANYCAST`.
+    ///
+    /// Any other, such as a topic, uses [`AckMode::Auto`](crate::AckMode::Auto). So does one with
+    /// `auto-delete:true`, `exclusive:true` or `subscription-type:MULTICAST`, whose backlog ends with
+    /// the session. If the server ignores the mode, the subscription works as in `auto` mode.
     pub fn subscribe(&self, destination: impl Into<String>) -> Subscribe<'_> {
         self.losses.arm_with_clones(&self.shared.signals);
         Subscribe::new(&self.shared, destination.into())
@@ -292,8 +313,15 @@ impl Client {
     ///
     /// The client writes the frames of earlier calls, waits for the receipts of those that were not
     /// dropped, and then sends DISCONNECT. Later calls fail with `Closed`, and open transactions are
-    /// aborted. Subscriptions return their buffered messages and end, except that
-    /// [`ack_on_take`](Subscribe::ack_on_take) discards them. Without a session, it returns at once.
+    /// aborted. Without a session, it returns at once.
+    ///
+    /// Each subscription [without a chosen mode](Self::subscribe) has its last message acknowledged,
+    /// unless another task took it and still holds it. So if you have interrupted a handler, as
+    /// `select!` does, drop its subscription first.
+    ///
+    /// Subscriptions return their buffered messages and end. But those of
+    /// [`ack_on_take`](Subscribe::ack_on_take) are discarded, and without a chosen mode so are those
+    /// that a queue is certain to deliver again.
     ///
     /// All this takes at most
     /// [`max_disconnect_timeout`](stomp_proto::Limits::max_disconnect_timeout) (60 s), of which the
@@ -301,6 +329,9 @@ impl Client {
     /// DISCONNECT. Afterwards, [`State::is_disconnect_confirmed`] reports whether the broker confirmed
     /// it. If the session failed instead, [`State::last_error`] has the reason.
     pub async fn disconnect(&self) {
+        for ticket in self.shared.hands.take_finished(TaskId::current().await) {
+            self.shared.ack_in_background(ticket);
+        }
         self.shared.signals.set_leaving();
         self.shared.instruct(Instruction::Disconnect);
         self.shared.instructions.closed().await;

@@ -8,16 +8,16 @@ use std::sync::Arc;
 
 use futures_core::Stream;
 use stomp_proto::AckMode;
+use tracing::warn;
 
 use super::message::Message;
 use crate::error::{EndReason, Error};
 use crate::status::SubscriptionStatus;
 use crate::task::call::{Call, Instruction, Operation, SubscribeOptions, owned};
-use crate::task::message_queue::{
-    Bounds, DEFAULT_CAPACITY, MessageQueue, Overflow, ReceivedMessage,
-};
+use crate::task::in_hand::{Hand, TaskId};
+use crate::task::message_queue::{Acking, Bounds, MessageQueue, Overflow, ReceivedMessage};
 use crate::task::signals::HandOver;
-use crate::task::unacked::{Phase, Unacked};
+use crate::task::unacked::{Phase, TicketStatus, Unacked};
 use crate::task::{Claim, Shared};
 
 /// A builder for a subscription, returned by [`Client::subscribe`](crate::Client::subscribe). Await
@@ -31,12 +31,11 @@ pub struct Subscribe<'a> {
     shared: &'a Arc<Shared>,
     options: SubscribeOptions,
     bounds: Bounds,
-    acks_on_take: bool,
 }
 
 /// A [`Stream`] of the messages of a destination, which continues when the client reconnects.
 ///
-/// Dropping it unsubscribes, as soon as no open transaction contains its acknowledgements, and
+/// Dropping it acknowledges nothing. It unsubscribes, as soon as no open transaction contains its acknowledgements, and
 /// discards the buffered messages. In `auto` mode or on an ordinary topic they are lost. Otherwise they
 /// [go back to the queue](crate::guide#stopping), and the unacknowledged messages that you still hold can
 /// become [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
@@ -52,7 +51,7 @@ pub struct Subscribe<'a> {
 ///   `client` mode on `stomp-broker`;
 /// * those of a subscription that ends while 16 transactions are open on `stomp-broker`, which
 ///   allows no more;
-/// * messages of a quorum queue whose `x-delivery-count` is above 0, to protect them from its
+/// * a quorum queue's first message whose `x-delivery-count` is above 0, and all later ones, to protect it from the
 ///   [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). On RabbitMQ 4.3 only the end of a session raises
 ///   that count. On 4.2 a NACK does too, so there a message is returned once, and a queue with a
 ///   limit of 1 deletes it unless its next delivery is acknowledged.
@@ -66,6 +65,8 @@ pub struct Subscription {
     claim: Claim,
     is_draining: bool,
     hand_over: HandOver,
+    /// The message that the next call acknowledges, in the default mode.
+    hand: Option<Hand>,
 }
 
 impl<'a> Subscribe<'a> {
@@ -75,14 +76,13 @@ impl<'a> Subscribe<'a> {
             shared,
             options: SubscribeOptions { destination, has_receipt, ..SubscribeOptions::default() },
             bounds: Bounds::default(),
-            acks_on_take: false,
         }
     }
 
     /// Sets the `id` header. The default is a number that counts from 1 in each client.
     ///
-    /// On RabbitMQ and `stomp-broker`, a durable subscription needs its own id: follow
-    /// [its recipe](crate::guide::servers#a-durable-subscription).
+    /// A subscription with the header `durable:true` needs its own id, or `x-queue-name`.
+    /// [`durable`](Self::durable) sets both the id and that header.
     ///
     /// Within one session, do not reuse an id on a quorum queue: with `prefetch(1)`, RabbitMQ 4.2
     /// can stop delivering. On Spring, a subscription that reuses an id at once can stay silent
@@ -101,10 +101,43 @@ impl<'a> Subscribe<'a> {
         self
     }
 
+    /// Makes a subscription to a topic *durable*: the broker collects its messages under this name,
+    /// also while the program is away. It keeps the persistent ones when it restarts.
+    ///
+    /// Give each subscription its own name, and keep its name and topic unchanged. The name is also
+    /// its [`id`](Self::id). [The guide](crate::guide::servers#a-durable-subscription) has an example.
+    ///
+    /// | server | headers | readers with the same name |
+    /// |---|---|---|
+    /// | RabbitMQ, `stomp-broker` | `durable:true`, `auto-delete:false`; for `/exchange/…` also `exclusive:false` and `x-queue-name` | divide the messages |
+    /// | ActiveMQ Classic | `activemq.subscriptionName` | have one subscription for each `client-id` |
+    /// | Artemis | `durable-subscription-name` | the same |
+    ///
+    /// An [unidentified](crate::Profile::Generic) server gets all these headers, and may ignore them,
+    /// as Spring's simple broker does.
+    ///
+    /// On ActiveMQ Classic and Artemis, the call fails with [`Error::MissingClientId`] unless you have
+    /// set the [header](crate::Config::header) `client-id`. An empty name is [refused](Error::Refused).
+    pub fn durable(mut self, name: impl Into<String>) -> Self {
+        let name = name.into();
+        self.options.id = Some(name.clone());
+        self.options.durable_name = Some(name);
+        self
+    }
+
     /// Limits how many unacknowledged messages the broker delivers. 0 counts as 1.
     ///
-    /// By default the broker decides. RabbitMQ reuses the last limit that you have set on this
-    /// connection, and otherwise sends the whole queue. A worker that acknowledges only every
+    /// | mode | default |
+    /// |---|---|
+    /// | [not chosen](crate::Client::subscribe#the-default-mode) | 1; on Artemis 64 for a name that may be a topic, having no slash and no `subscription-type` |
+    /// | [`ack_on_take`](Self::ack_on_take) | 16 |
+    /// | `Client`, `ClientIndividual` | 1,000 on RabbitMQ and `stomp-broker`, but through Spring's relay only after another subscription has set a prefetch; otherwise the broker decides |
+    ///
+    /// With 1, each message costs a round trip. A higher limit is faster, but each lost session counts
+    /// as a delivery of every prefetched message, and a quorum queue
+    /// [deletes one after 20](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen).
+    ///
+    /// A worker that acknowledges only every
     /// hundredth message needs at least 100. On ActiveMQ Classic, a worker that waits for more than 200
     /// messages [can stall](crate::guide::pitfalls#a-worker-that-acknowledges-in-batches-stalls) with
     /// any prefetch.
@@ -126,19 +159,19 @@ impl<'a> Subscribe<'a> {
         self
     }
 
-    /// Sets how messages are acknowledged. The default is [`AckMode::Auto`].
+    /// Sets how messages are acknowledged, in place of the
+    /// [default mode](crate::Client::subscribe#the-default-mode).
     ///
     /// In `auto` mode the broker forgets a message as it sends it, so everything in flight is lost
     /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s, and
-    /// [Spring](crate::guide::pitfalls#spring-disconnects-a-slow-subscriber) within seconds. Prefer
-    /// [`ack_on_take`](Self::ack_on_take) unless you can afford that.
+    /// [Spring](crate::guide::pitfalls#spring-disconnects-a-slow-subscriber) within seconds. The
+    /// client pauses it only when the [buffer](Self::capacity) is full.
     ///
     /// RabbitMQ's `client` mode also settles the messages of the connection's other subscriptions.
     /// So the client subscribes there in `client-individual` mode, and writes one frame for each
     /// message that an acknowledgement covers. It keeps the ids of dropped messages until then.
     pub fn ack_mode(mut self, ack_mode: AckMode) -> Self {
-        self.options.ack_mode = ack_mode;
-        self.acks_on_take = false;
+        self.options.acking = Acking::Chosen(ack_mode);
         self
     }
 
@@ -146,7 +179,7 @@ impl<'a> Subscribe<'a> {
     /// [`ack_mode`](Self::ack_mode).
     ///
     /// It is as convenient as [`AckMode::Auto`], but a queue keeps every message that you have
-    /// not taken, and sends no more than the [`prefetch`](Self::prefetch), which defaults to 64
+    /// not taken, and sends no more than the [`prefetch`](Self::prefetch), which defaults to 16
     /// here. So a slow reader, a lost connection or an early stop leaves the other messages in their
     /// queue, up to its [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). A crash still loses
     /// the message that you were processing.
@@ -155,16 +188,13 @@ impl<'a> Subscribe<'a> {
     /// Unless the subscription is durable, ActiveMQ Classic keeps only the prefetch and the newest
     /// 1,000, and reports no error.
     ///
-    /// It needs `client-individual` mode, which STOMP 1.0 does not define, so use [`AckMode::Client`] with a
-    /// server that would treat it as `auto` and [lose the backlog](crate::guide::pitfalls#a-stomp-10-server-loses-the-backlog).
-    ///
     /// The connection's task writes the ACK. On a current-thread runtime it cannot run while you
     /// block the thread. To have the ACK written first, choose another mode and call [`Message::ack`].
     /// On any runtime, a [blocking handler](crate::guide#blocking-handlers) can stop heart-beats.
     ///
     /// When a session ends, the buffered messages are discarded. A queue delivers them again, along
-    /// with any whose ACK was lost; a topic does not. [`Message::ack`] and [`Message::nack`]
-    /// write nothing in this mode, but return an error if the message was already
+    /// with any whose ACK was lost; a topic does not. [`Message::nack`] fails in this mode.
+    /// [`Message::ack`] writes nothing, but returns an error if the message was already
     /// [stale](Message::is_stale) when you took it, as after an overflow.
     ///
     /// ```
@@ -185,8 +215,7 @@ impl<'a> Subscribe<'a> {
     /// # }
     /// ```
     pub fn ack_on_take(mut self) -> Self {
-        self.options.ack_mode = AckMode::ClientIndividual;
-        self.acks_on_take = true;
+        self.options.acking = Acking::OnTake;
         self
     }
 
@@ -204,8 +233,7 @@ impl<'a> Subscribe<'a> {
         self
     }
 
-    /// Adds a header, such as `selector` or those of a
-    /// [durable subscription](crate::guide::servers#a-durable-subscription).
+    /// Adds a header, such as `selector`.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.options.headers.push((name.into(), value.into()));
         self
@@ -228,8 +256,9 @@ impl<'a> Subscribe<'a> {
     /// Sets how many messages are buffered before the [`overflow`](Self::overflow) policy applies.
     /// 0 counts as 1.
     ///
-    /// The default is 64, or the [`prefetch`](Self::prefetch) if that is larger and the mode is not
-    /// `auto`.
+    /// By default the client buffers 64 messages, or the [`prefetch`](Self::prefetch) if that is
+    /// larger and you have not chosen `auto` mode. It then reads on up to half of
+    /// [`max_parked_len`](Self::max_parked_len), which is 32 MiB. Set a capacity to use less memory.
     pub fn capacity(mut self, capacity: usize) -> Self {
         self.bounds.capacity = Some(capacity.max(1));
         self
@@ -255,8 +284,8 @@ impl<'a> Subscribe<'a> {
     /// [stale](Message::is_stale), and logs a warning. A queue delivers them again; a topic does
     /// not. If that is not enough, it unsubscribes. The subscription returns what it has and ends with
     /// [`EndReason::Overflow`]. In `auto` mode the messages in flight are lost; in the other modes
-    /// the buffered ones are [stale](Message::is_stale). The same limit applies to the ACKs of
-    /// [`ack_on_take`](Self::ack_on_take), if a broker ignores the prefetch and does not read them.
+    /// the buffered ones are [stale](Message::is_stale). The same limit applies to the ACKs that the
+    /// client sends by itself, if a broker ignores the prefetch and does not read them.
     ///
     /// Above half of this limit, other subscriptions receive messages only as fast as this one is
     /// read. That protects a slow reader as long as it takes a message every 5 s. The client never
@@ -269,20 +298,19 @@ impl<'a> Subscribe<'a> {
     }
 
     async fn subscribe(self) -> Result<Subscription, Error> {
-        let Self { shared, mut options, bounds, acks_on_take } = self;
-        if acks_on_take && options.prefetch.is_none() {
-            options.prefetch = Some(DEFAULT_CAPACITY);
-            options.has_default_prefetch = true;
-        }
-        let prefetch = if options.ack_mode == AckMode::Auto { None } else { options.prefetch };
+        let Self { shared, options, bounds } = self;
+        let acking = options.acking;
+        let prefetch =
+            if acking == Acking::Chosen(AckMode::Auto) { None } else { options.prefetch };
         let claim = Claim::new(shared);
         let signals = Arc::clone(&shared.signals);
-        let unacked = Unacked::new(options.destination.clone(), prefetch, signals);
-        let messages = Arc::new(MessageQueue::new(bounds, acks_on_take, unacked));
+        let unacked = Unacked::new(options.destination.clone(), signals);
+        let messages = Arc::new(MessageQueue::new(bounds, acking, prefetch, unacked));
         let (call, answer) = shared.prepare(claim.key, Operation::Subscribe(Arc::new(options)));
         shared.instruct(Instruction::Subscribe(call, Arc::clone(&messages)));
-        let subscription =
-            Subscription { messages, claim, is_draining: false, hand_over: HandOver::default() };
+        let hand = (acking == Acking::OnNext).then(|| shared.hands.add(claim.key));
+        let hand_over = HandOver::default();
+        let subscription = Subscription { messages, claim, is_draining: false, hand_over, hand };
         answer.await.map_err(|_| Error::Closed)??;
         Ok(subscription)
     }
@@ -301,10 +329,15 @@ impl Subscription {
     /// Waits for the next message. Returns `None` once the subscription has ended; see
     /// [`Subscription::end_reason`].
     ///
+    /// In the [default mode](crate::Client::subscribe#the-default-mode), its first poll acknowledges
+    /// the previous message.
+    ///
     /// This method is cancel-safe: dropping the future loses no message.
     pub async fn next(&mut self) -> Option<Message> {
+        self.ack_previous();
+        let reader = TaskId::current().await;
         let delivery = self.messages.take().await?;
-        self.message(delivery)
+        self.message(delivery, reader)
     }
 
     /// Returns why the subscription has ended, or `None` while it is active. Earlier messages may
@@ -330,7 +363,7 @@ impl Subscription {
     ///
     /// In `auto` mode the client unsubscribes now, and accepts what arrives until the broker
     /// confirms. **RabbitMQ destroys the messages that it was about to send**, about 200 of a busy
-    /// queue. [`Subscribe::ack_on_take`] avoids that.
+    /// queue.
     ///
     /// Without [receipts](Subscribe::receipt) there is no confirmation to wait for, so `auto` mode
     /// loses all messages in flight.
@@ -356,6 +389,9 @@ impl Subscription {
     /// lost. Those that you hold can become [stale](Message::is_stale). To finish them first, use
     /// [`drain`](Self::drain) instead.
     ///
+    /// In the [default mode](crate::Client::subscribe#the-default-mode), it first acknowledges the last
+    /// message that you took.
+    ///
     /// # Errors
     ///
     /// [`Error::ConnectionLost`] if there is no session, [`Error::Stale`] if the subscription had
@@ -367,35 +403,49 @@ impl Subscription {
     /// [Unsubscribes](Subscription::unsubscribe) with additional headers, for example to delete a
     /// durable subscription.
     ///
-    /// For that, pass `&[("durable", "true")]` to RabbitMQ, or `&[("activemq.subscriptionName",
-    /// name)]` to ActiveMQ.
+    /// For that, pass `&[("durable", "true")]` to RabbitMQ, `&[("activemq.subscriptionName",
+    /// name)]` to ActiveMQ Classic, or `&[("durable-subscription-name", name)]` to Artemis.
     ///
     /// # Errors
     ///
     /// See [`Subscription::unsubscribe`]. After an error the broker may not have seen the headers.
-    pub async fn unsubscribe_with(self, headers: &[(&str, &str)]) -> Result<(), Error> {
+    pub async fn unsubscribe_with(mut self, headers: &[(&str, &str)]) -> Result<(), Error> {
+        self.ack_previous();
         let operation =
             Operation::Unsubscribe { subscription: self.claim.key, headers: owned(headers) };
         self.claim.shared.call(operation).await
     }
 
-    fn message(&mut self, delivery: ReceivedMessage) -> Option<Message> {
-        let Self { messages, claim: Claim { shared, .. }, hand_over, .. } = self;
-        let needs_ack = messages.acks_on_take && delivery.ticket.is_some();
+    fn message(&mut self, delivery: ReceivedMessage, reader: TaskId) -> Option<Message> {
+        let Self { messages, claim: Claim { shared, .. }, hand_over, hand, .. } = self;
+        let Some(ticket) = &delivery.ticket else {
+            return Some(Message::new(delivery, Arc::clone(shared)));
+        };
+        // The ACK would not be written, so the message would be processed twice.
+        if shared.signals.is_leaving() && messages.unacked.scope().discards_stale {
+            messages.unacked.enter(Phase::Abandoned);
+            messages.end(EndReason::Closed);
+            messages.remove(|_| true);
+            return None;
+        }
+        // Nothing may be awaited from here on, or a cancelled `next` would acknowledge a message
+        // that nobody has seen.
+        if let Some(hand) = hand {
+            hand.put(Arc::clone(ticket), reader);
+            return Some(Message::in_hand(delivery, Arc::clone(shared), hand.clone()));
+        }
         let mut message = Message::new(delivery, Arc::clone(shared));
-        if needs_ack {
-            // The ACK would not be written, so the message would be processed twice.
-            if shared.signals.is_leaving() {
-                messages.unacked.enter(Phase::Abandoned);
-                messages.end(EndReason::Closed);
-                messages.remove(|_| true);
-                return None;
-            }
-            // Nothing may be awaited from here on, or a cancelled `next` would acknowledge a
-            // message that nobody has seen.
+        if messages.acking == Acking::OnTake {
             hand_over.after(&shared.signals, || message.ack_in_background());
         }
         Some(message)
+    }
+
+    fn ack_previous(&mut self) {
+        if let Some(ticket) = self.hand.as_ref().and_then(Hand::take) {
+            let shared = &self.claim.shared;
+            self.hand_over.after(&shared.signals, || shared.ack_in_background(ticket));
+        }
     }
 }
 
@@ -404,6 +454,16 @@ impl Drop for Subscription {
         // The connection task learns of the drop later, but `is_stale` has to be true from now on.
         if !self.is_draining {
             self.messages.unacked.enter(Phase::Abandoned);
+        }
+        let Some(hand) = &self.hand else { return };
+        self.claim.shared.hands.remove(self.claim.key);
+        let Some(ticket) = hand.take() else { return };
+        if matches!(ticket.status(None), TicketStatus::Unsettled | TicketStatus::Unsubscribed) {
+            warn!(
+                destination = ticket.destination(),
+                "a subscription was dropped before its last message was acknowledged, so the queue \
+                 delivers that message again; if it is finished, call `ack` or `unsubscribe`"
+            );
         }
     }
 }
@@ -415,8 +475,9 @@ impl Stream for Subscription {
     type Item = Message;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Message>> {
+        self.ack_previous();
         let delivery = ready!(self.messages.poll_take(context));
-        Poll::Ready(delivery.and_then(|delivery| self.message(delivery)))
+        Poll::Ready(delivery.and_then(|delivery| self.message(delivery, TaskId::of(context))))
     }
 }
 
@@ -432,7 +493,7 @@ impl fmt::Debug for Subscribe<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscribe")
             .field("destination", &self.options.destination)
-            .field("ack_mode", &self.options.ack_mode)
+            .field("acking", &self.options.acking)
             .field("capacity", &self.bounds.capacity)
             .field("overflow", &self.bounds.overflow)
             .finish_non_exhaustive()

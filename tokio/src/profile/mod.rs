@@ -206,8 +206,8 @@ impl Peer {
 
     /// Applies the settings that must be chosen before CONNECT.
     pub(crate) fn adapt(&self, config: ClientConfig) -> ClientConfig {
-        let config = config.heart_beat_timing(self.heart_beat_timing());
-        if self.endpoint().omits_ack_header { config.accept_missing_ack() } else { config }
+        // Whether a missing `ack` is an error depends on the subscription, so the client checks that.
+        config.heart_beat_timing(self.heart_beat_timing()).accept_missing_ack()
     }
 
     /// Returns the `content-type` that the client has to add to a SEND, if any.

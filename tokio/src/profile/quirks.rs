@@ -89,8 +89,8 @@ pub(crate) struct Quirks {
     pub(super) keeps_unacked: bool,
     /// How many open transactions it allows. One more ends the session.
     pub(crate) max_transactions: usize,
-    /// The header of SUBSCRIBE whose value also applies to later subscriptions that lack it. The
-    /// value `0` ends that.
+    /// The header of SUBSCRIBE whose value also applies to later subscriptions that lack it. Until
+    /// one has set it, there is no limit.
     pub(crate) inherited_prefetch_header: Option<&'static str>,
 }
 

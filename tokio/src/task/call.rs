@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use stomp_proto::Stats;
 use stomp_proto::codec::ContentLength;
-use stomp_proto::{AckMode, Stats};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::message_queue::{MessageQueue, ReceivedMessage};
+use super::message_queue::{Acking, MessageQueue, ReceivedMessage};
 use super::unacked::{Ticket, Verdict};
 use crate::error::{CallError, Error};
 
@@ -118,10 +118,9 @@ pub(crate) struct SendExtras {
 pub(crate) struct SubscribeOptions {
     pub(crate) destination: String,
     pub(crate) id: Option<String>,
-    pub(crate) ack_mode: AckMode,
+    pub(crate) acking: Acking,
     pub(crate) prefetch: Option<u16>,
-    /// Whether the client chose the prefetch, rather than the application.
-    pub(crate) has_default_prefetch: bool,
+    pub(crate) durable_name: Option<String>,
     pub(crate) headers: OwnedHeaders,
     pub(crate) header_source: Option<HeaderSource>,
     pub(crate) has_receipt: bool,
@@ -186,6 +185,13 @@ impl Operation {
             | Self::Abort { .. }
             | Self::Flush { .. } => false,
         }
+    }
+}
+
+impl Settlement {
+    /// Creates the ACK that the client sends by itself.
+    pub(crate) fn ack(ticket: Arc<Ticket>) -> Self {
+        Self { verdict: Verdict::Ack, headers: Vec::new(), ticket, has_receipt: false }
     }
 }
 

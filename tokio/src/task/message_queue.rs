@@ -6,7 +6,7 @@
 //!
 //! | waiting for the broker | reading pauses                                                        |
 //! |------------------------|-----------------------------------------------------------------------|
-//! | nobody                 | at the capacity; see [`MessageQueue::is_full`]                        |
+//! | nobody                 | at a chosen capacity, or else as below; see [`MessageQueue::is_full`] |
 //! | a resubscribe or flush | at half of `max_parked_len`; see [`MessageQueue::is_near_limit`]      |
 //! | another reader         | there too, for a time; see [`MessageQueue::reading_for_others`]       |
 //! | a call                 | never                                                                 |
@@ -24,8 +24,8 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use stomp_proto::Frame;
 use stomp_proto::frame::Header;
+use stomp_proto::{AckMode, Frame};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -64,6 +64,17 @@ pub enum Overflow {
     Buffer,
 }
 
+/// When the messages of a subscription are acknowledged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Acking {
+    /// When the reader asks for the next one, if the destination may be a queue.
+    #[default]
+    OnNext,
+    OnTake,
+    /// When the application does so, or never in `auto` mode.
+    Chosen(AckMode),
+}
+
 /// The buffer settings of a subscription. `None` means that the application has not set one.
 #[derive(Clone, Copy)]
 pub(crate) struct Bounds {
@@ -80,7 +91,7 @@ pub(crate) struct ReceivedMessage {
 
 pub(crate) struct MessageQueue {
     pub(crate) unacked: Arc<Unacked>,
-    pub(crate) acks_on_take: bool,
+    pub(crate) acking: Acking,
     bounds: Bounds,
     /// How many messages are buffered before further ones are parked.
     capacity: usize,
@@ -177,12 +188,17 @@ impl QueueState {
 
 // Methods for the connection task.
 impl MessageQueue {
-    pub(crate) fn new(bounds: Bounds, acks_on_take: bool, unacked: Unacked) -> Self {
+    pub(crate) fn new(
+        bounds: Bounds,
+        acking: Acking,
+        prefetch: Option<u16>,
+        unacked: Unacked,
+    ) -> Self {
         let capacity = match (bounds.overflow, bounds.capacity) {
             (Some(Overflow::Buffer), _) => usize::MAX,
             (_, Some(capacity)) => capacity,
             // So the current messages within a respected prefetch can be parked only after stale ones.
-            (_, None) => unacked.prefetch.unwrap_or(0).max(DEFAULT_CAPACITY).into(),
+            (_, None) => prefetch.unwrap_or(0).max(DEFAULT_CAPACITY).into(),
         };
         let state = QueueState {
             deliveries: VecDeque::new(),
@@ -195,7 +211,7 @@ impl MessageQueue {
         };
         let unacked = Arc::new(unacked);
         let state = Mutex::new(state);
-        Self { unacked, acks_on_take, bounds, capacity, state }
+        Self { unacked, acking, bounds, capacity, state }
     }
 
     /// Stores a message, and adds the reader to `ready` if it is waiting. `is_idle` means that no
@@ -253,13 +269,19 @@ impl MessageQueue {
         result
     }
 
-    /// Returns the memory of the ACKs of `ack_on_take` beyond the prefetch. Its reader does not wait
-    /// for the outbox, so they pile up if a broker ignores the prefetch and does not read.
+    /// Returns the memory of the client's own ACKs beyond the prefetch. The reader does not wait for
+    /// the outbox, so they pile up if a broker ignores the prefetch and does not read.
     fn waiting_acks_len(&self, state: &QueueState) -> usize {
-        if !self.acks_on_take || self.bounds.overflow == Some(Overflow::Buffer) {
+        if matches!(self.acking, Acking::Chosen(_))
+            || self.bounds.overflow == Some(Overflow::Buffer)
+        {
             return 0;
         }
-        let allowed = state.deliveries.len() + usize::from(self.unacked.prefetch.unwrap_or(0));
+        if state.deliveries.back().is_some_and(|delivery| delivery.ticket.is_none()) {
+            return 0;
+        }
+        let prefetch = self.unacked.scope().prefetch.unwrap_or(0);
+        let allowed = state.deliveries.len() + usize::from(prefetch);
         self.unacked.len().saturating_sub(allowed) * WAITING_ACK_LEN
     }
 
@@ -293,9 +315,8 @@ impl MessageQueue {
         if state.has_ended() || state.deliveries.len() < self.capacity {
             return false;
         }
-        // RabbitMQ closes a connection that is not read, so stale messages alone cause no pause.
-        let reads_ahead = self.bounds.capacity.is_none() && self.unacked.is_within_prefetch();
-        !reads_ahead || self.exceeds_half(&state)
+        // RabbitMQ and Spring close a connection that is not read, so by default the client reads on.
+        self.bounds.capacity.is_some() || self.exceeds_half(&state)
     }
 
     /// Returns whether reading pauses for this queue although a resubscribe or flush is pending.
@@ -350,7 +371,7 @@ impl MessageQueue {
 
     pub(crate) fn end_session(&self) {
         self.unacked.end_session();
-        if self.acks_on_take {
+        if self.unacked.scope().discards_stale {
             self.remove(|delivery| delivery.ticket.is_some());
         }
         let mut state = self.lock();

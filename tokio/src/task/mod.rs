@@ -8,6 +8,7 @@
 // | When does a caller encode its own frame?              | engine        |
 // | What does a call or a frame of the broker do?         | state         |
 // | Which frame does a call become?                       | requests      |
+// | Which mode and headers does a SUBSCRIBE get?          | plan          |
 // | Which calls have no result, and in which order?       | ledger        |
 // | Is an ACK written, and when is a commit complete?     | transactions  |
 // | What became of a request when its session ended?      | outcome       |
@@ -21,19 +22,22 @@
 // | What does the log show of a frame?                    | trace         |
 // | How are the ledger's calls stored?                    | sorted_queue  |
 // | What does a handle pass to the task?                  | call          |
+// | Which message does `next` or `disconnect` finish?     | in_hand       |
 // | Where does a message wait for its reader?             | message_queue |
 // | Which messages are unacknowledged or stale?           | unacked       |
 // | How do the handles and the task wake each other?      | signals       |
 //
-// Each file imports only from files below it in this table. The handles use the last four too.
+// Each file imports only from files below it in this table. The handles use the last five too.
 
 pub(crate) mod call;
 mod connect;
 mod engine;
 mod frames;
+pub(crate) mod in_hand;
 mod ledger;
 pub(crate) mod message_queue;
 mod outcome;
+mod plan;
 mod pump;
 mod replies;
 mod reporter;
@@ -62,6 +66,7 @@ use tracing::{debug, warn};
 
 use self::connect::Candidates;
 use self::engine::Engine;
+use self::in_hand::Hands;
 use self::pump::Pump;
 use self::reporter::{ConnectReply, Reporter};
 pub(crate) use self::shared::{Claim, Shared};
@@ -105,6 +110,7 @@ fn assemble(config: &Config, connect_reply: Option<ConnectReply>) -> (Shared, Pu
         state,
         signals: Arc::clone(&signals),
         uses_receipts: config.uses_receipts(),
+        hands: Hands::default(),
         locations,
         engine: Arc::downgrade(&engine),
         timeout: config.receipt_timeout,
@@ -220,14 +226,15 @@ async fn run_connection(
     candidates: &mut Candidates,
 ) -> Result<Progress, ConnectError> {
     let open = timeout(config.connect_timeout, async {
-        let session = config.session(address).await?;
+        let (session, has_client_id) = config.session(address).await?;
         let transport = connect::open(address, candidates, config).await?;
-        Ok((session.subprotocol(transport.subprotocol()), transport))
+        Ok((session.subprotocol(transport.subprotocol()), has_client_id, transport))
     });
     let opened = pump.during(open).await.ok_or(ConnectError::Disconnected)?;
-    let (session, mut transport) = opened.map_err(|_| ConnectError::TimedOut)??;
+    let (session, has_client_id, mut transport) = opened.map_err(|_| ConnectError::TimedOut)??;
     let start = Instant::now();
     pump.lock().state.peer.is_websocket = address.websocket.is_some();
+    pump.lock().state.peer.has_client_id = has_client_id;
     pump.lock().state.begin(session, start).map_err(ConnectError::Config)?;
 
     let (reason, io) = pump.run(&mut transport).await;

@@ -256,13 +256,20 @@ impl Wire<'_> {
     }
 }
 
-/// When the runtime shuts down, writes the tail of a burst if that needs no waiting.
+/// When the runtime shuts down, writes the last calls if that needs no waiting.
 impl Drop for Wire<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             return;
         }
-        let state = &mut lock(&self.engine).state;
+        // The readers are declared first, so that they are woken after the lock is released.
+        let mut readers = Vec::new();
+        let mut engine = lock(&self.engine);
+        if engine.state.close_reason.is_none() {
+            // The ACK of a message that was just taken is still an instruction.
+            engine.turn(Instant::now(), &mut readers);
+        }
+        let state = &mut engine.state;
         let Some(protocol) = &mut state.protocol else { return };
         if state.close_reason.is_none() && !protocol.outbox().is_empty() {
             let context = &mut Context::from_waker(Waker::noop());

@@ -4,11 +4,12 @@ use stomp_proto::client::{ReceiptId, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::{AckMode, Command, Frame};
 use tracing::warn;
 
-use super::call::{Call, Key, Operation, OwnedHeaders, SubscribeOptions};
+use super::call::{Call, Key, Operation, OwnedHeaders, Settlement, SubscribeOptions};
 use super::frames::{BodyBuffer, ProtoClient, Queued, send_request, with_headers};
+use super::plan::Plan;
 use super::subscriptions::{Route, Subscriptions, TEMP_QUEUE};
 use super::transactions::Transactions;
-use super::unacked::Scope;
+use super::unacked::{Scope, Ticket, TicketStatus, Verdict};
 use super::unsubscribes::Untaken;
 use crate::error::CallError;
 use crate::profile::{KEPT_MESSAGES_WARNING, Peer};
@@ -18,23 +19,12 @@ pub(super) struct Requests<'a> {
     pub(super) protocol: &'a mut ProtoClient,
     pub(super) subscriptions: &'a mut Subscriptions,
     pub(super) transactions: &'a mut Transactions,
-    pub(super) prefetch: &'a mut InheritedPrefetch,
     pub(super) body_buffer: &'a mut BodyBuffer,
     pub(super) has_warned_of_kept_messages: &'a mut bool,
     pub(super) peer: &'a Peer,
     pub(super) uses_receipts: bool,
     /// The number of the session.
     pub(super) session: u64,
-}
-
-/// The prefetch that a subscription without one inherits in the current session, on a broker that
-/// has such a rule. The client's own default must not be inherited.
-#[derive(Default)]
-pub(super) struct InheritedPrefetch {
-    /// The last value that the application has chosen.
-    chosen: Option<String>,
-    /// Whether the client's default has replaced it on the broker.
-    is_replaced: bool,
 }
 
 impl Requests<'_> {
@@ -61,6 +51,11 @@ impl Requests<'_> {
                 if settlement.ticket.session != self.session =>
             {
                 Err(CallError::LOST)
+            }
+            Operation::Settle(settlement) | Operation::SettleInTransaction { settlement, .. }
+                if self.peer.broker().nack_discards && asks_for_redelivery(settlement) =>
+            {
+                refuse_nack(&settlement.ticket)
             }
             Operation::Settle(settlement) => transactions.settle(protocol, settlement),
             Operation::Begin { transaction } => {
@@ -93,36 +88,24 @@ impl Requests<'_> {
     }
 
     fn subscribe(&mut self, key: Key, options: &SubscribeOptions) -> Result<Queued, CallError> {
-        let SubscribeOptions { destination, ack_mode, has_receipt, .. } = options;
+        let SubscribeOptions { destination, has_receipt, .. } = options;
         let broker = self.peer.broker();
         if broker.opens_temp_queues && destination.starts_with(TEMP_QUEUE) {
             self.subscriptions.listen(key, destination)?;
             return Ok(Queued::Nothing);
         }
         let mut id = self.subscriptions.id_for(key)?;
-        let mut headers = own_headers(options);
         if broker.delivers_after_unsubscribe && self.subscriptions.unsubscribes.has_ended(&id) {
             id = format!("{id}~{key}");
         }
-        let inherited = broker.inherited_prefetch_header;
-        let is_default = options.has_default_prefetch
-            && inherited.is_some_and(|name| value_of(&headers, name).is_none());
-        if let Some(count) = options.prefetch {
-            for (name, value) in self.peer.prefetch_headers(count, *ack_mode) {
-                add_if_missing(&mut headers, name, value);
-            }
-        }
-        if self.prefetch.is_replaced {
-            if let Some(name) = inherited {
-                let chosen = self.prefetch.chosen.as_deref().unwrap_or("0");
-                add_if_missing(&mut headers, name, chosen.to_owned());
-            }
-        }
+        let has_sent_prefetch = self.subscriptions.has_sent_prefetch;
+        let Plan { ack_mode, prefetch, headers, discards_stale } =
+            Plan::new(options, self.peer, self.protocol.version(), has_sent_prefetch)?;
 
         let receipt = has_receipt.then(|| self.protocol.next_receipt());
-        let ack_is_cumulative = *ack_mode == AckMode::Client;
+        let ack_is_cumulative = ack_mode == AckMode::Client;
         let is_emulated = ack_is_cumulative && broker.cumulative_ack_spans_subscriptions;
-        let ack_mode = if is_emulated { AckMode::ClientIndividual } else { *ack_mode };
+        let ack_mode = if is_emulated { AckMode::ClientIndividual } else { ack_mode };
         let mut request = SubscribeRequest::new(destination).id(&id).ack_mode(ack_mode);
         if let Some(receipt) = receipt {
             request = request.receipt(receipt);
@@ -130,13 +113,13 @@ impl Requests<'_> {
         let handle =
             self.protocol.subscribe(&with_headers(request, &headers, SubscribeRequest::header))?;
 
-        if is_default {
-            self.prefetch.is_replaced = true;
-        } else if let Some(value) = inherited.and_then(|name| value_of(&headers, name)) {
-            self.prefetch.chosen = Some(value.clone());
-        }
+        self.subscriptions.has_sent_prefetch |= prefetch.is_some();
         let nack_is_cumulative = ack_is_cumulative && broker.nack_is_cumulative;
+        let expects_acks = ack_mode != AckMode::Auto;
         let scope = Scope {
+            expects_acks,
+            prefetch: if expects_acks { prefetch } else { None },
+            discards_stale,
             ack_is_cumulative,
             nack_is_cumulative,
             is_emulated,
@@ -208,21 +191,20 @@ impl Requests<'_> {
     }
 }
 
-/// Returns the headers that the application has set. Computed ones take precedence over fixed ones.
-fn own_headers(options: &SubscribeOptions) -> OwnedHeaders {
-    let computed = options.header_source.as_ref().map(|source| source()).unwrap_or_default();
-    let mut headers = options.headers.clone();
-    headers.retain(|(name, _)| value_of(&computed, name).is_none());
-    headers.extend(computed);
-    headers
+/// Returns whether this is a NACK whose caller expects the message back.
+fn asks_for_redelivery(settlement: &Settlement) -> bool {
+    settlement.verdict == Verdict::Nack
+        && !settlement.headers.iter().any(|(name, value)| name == "requeue" && value == "false")
 }
 
-fn value_of<'a>(headers: &'a OwnedHeaders, name: &str) -> Option<&'a String> {
-    headers.iter().find(|(other, _)| other == name).map(|(_, value)| value)
-}
-
-fn add_if_missing(headers: &mut OwnedHeaders, name: &str, value: String) {
-    if value_of(headers, name).is_none() {
-        headers.push((name.to_owned(), value));
+fn refuse_nack(ticket: &Ticket) -> Result<Queued, CallError> {
+    if ticket.status(None) != TicketStatus::Unsettled {
+        return Err(CallError::Stale);
     }
+    warn!(
+        destination = ticket.destination(),
+        "Artemis would delete the message at a NACK, so it stays unacknowledged, and counts against \
+         the prefetch until the subscription ends"
+    );
+    Err(CallError::NackWouldDiscard)
 }

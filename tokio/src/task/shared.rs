@@ -7,9 +7,11 @@ use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::call::{Call, Instruction, Key, Operation};
+use super::call::{Call, Instruction, Key, Operation, Settlement};
 use super::engine::{Engine, in_burst};
+use super::in_hand::Hands;
 use super::signals::Signals;
+use super::unacked::{Ticket, TicketStatus};
 use crate::address::Address;
 use crate::error::CallError;
 use crate::events::{ConnectionEvent, State};
@@ -24,6 +26,7 @@ pub(crate) struct Shared {
     pub(crate) state: watch::Receiver<State>,
     pub(crate) signals: Arc<Signals>,
     pub(crate) uses_receipts: bool,
+    pub(crate) hands: Hands,
     /// The [location](Address::location) of each address, or `None` if a connector decides where
     /// they lead.
     pub(super) locations: Option<Vec<Address>>,
@@ -97,8 +100,12 @@ impl Shared {
         answer
     }
 
-    /// Submits an operation to the connection task and ignores its result.
-    pub(crate) fn post(&self, operation: Operation) {
+    /// Acknowledges a message without waiting, unless it is settled or its session has ended.
+    pub(crate) fn ack_in_background(&self, ticket: Arc<Ticket>) {
+        if ticket.status(None) != TicketStatus::Unsettled {
+            return;
+        }
+        let operation = Operation::Settle(Settlement::ack(ticket));
         self.signals.request_write(Instant::now());
         self.instruct(Instruction::Call(Call::internal(self.next_key(), operation)));
     }

@@ -16,7 +16,6 @@ use super::signals::Signals;
 
 pub(crate) struct Unacked {
     pub(crate) destination: String,
-    pub(crate) prefetch: Option<u16>,
     pub(crate) signals: Arc<Signals>,
     table: Mutex<Table>,
 }
@@ -55,10 +54,15 @@ struct HeldAck {
     tokens: BTreeMap<u64, AckToken>,
 }
 
-/// Which messages an acknowledgement settles on the current server.
+/// How acknowledgements work in the current session, and which messages each one settles.
 #[derive(Clone, Copy, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "servers differ in each of them")]
 pub(crate) struct Scope {
+    /// Whether the mode is not `auto`.
+    pub(crate) expects_acks: bool,
+    pub(crate) prefetch: Option<u16>,
+    /// Whether the messages that can no longer be acknowledged are kept from the reader.
+    pub(crate) discards_stale: bool,
     pub(crate) ack_is_cumulative: bool,
     pub(crate) nack_is_cumulative: bool,
     /// Whether the broker is in `client-individual` mode, so that a cumulative acknowledgement needs
@@ -116,8 +120,12 @@ pub(crate) struct Ticket {
 }
 
 impl Unacked {
-    pub(crate) fn new(destination: String, prefetch: Option<u16>, signals: Arc<Signals>) -> Self {
-        Self { destination, prefetch, signals, table: Mutex::default() }
+    pub(crate) fn new(destination: String, signals: Arc<Signals>) -> Self {
+        Self { destination, signals, table: Mutex::default() }
+    }
+
+    pub(crate) fn scope(&self) -> Scope {
+        self.lock().scope
     }
 
     pub(crate) fn set_scope(&self, scope: Scope) {
@@ -173,11 +181,6 @@ impl Unacked {
         self.lock().rows.len()
     }
 
-    /// Returns whether a prefetch limit is set and the broker respects it.
-    pub(crate) fn is_within_prefetch(&self) -> bool {
-        self.prefetch.is_some_and(|count| self.lock().outstanding <= count.into())
-    }
-
     fn lock(&self) -> MutexGuard<'_, Table> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -219,6 +222,10 @@ impl Table {
 impl Ticket {
     pub(crate) fn belongs_to(&self, unacked: &Arc<Unacked>) -> bool {
         Arc::ptr_eq(&self.unacked, unacked)
+    }
+
+    pub(crate) fn destination(&self) -> &str {
+        &self.unacked.destination
     }
 
     /// Returns whether the message's subscription is in `client` mode.
@@ -397,7 +404,6 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        let Unacked { destination, prefetch, .. } = &*self.unacked;
         let mut table = self.unacked.lock();
         table.nacked.remove(&self.number);
         table.forgotten.remove(&self.number);
@@ -407,13 +413,14 @@ impl Drop for Ticket {
             return;
         }
         self.unacked.report_if_settled(&mut table);
+        let prefetch = table.scope.prefetch;
         let is_stalled = table.held.is_empty()
             && prefetch.is_some_and(|count| table.outstanding >= count.into());
         if table.phase == Phase::Active && is_stalled && !table.has_warned {
             table.has_warned = true;
             drop(table);
             warn!(
-                destination,
+                destination = self.destination(),
                 prefetch,
                 "messages that were dropped without `ack` or `nack` have used up the prefetch; \
                  the broker delivers no more until the client reconnects"

@@ -69,7 +69,12 @@ impl Untaken {
         for ReceivedMessage { frame, ticket } in deliveries {
             let Some(ticket) = ticket else { continue };
             let is_current = ticket.status(None) == TicketStatus::Unsettled;
-            if self.count < MAX_RETURNED && is_current && can_return(&frame) {
+            if is_current && !can_return(&frame) {
+                // Later messages would overtake this one each time, up to its delivery limit.
+                self.can_return = None;
+                return;
+            }
+            if self.count < MAX_RETURNED && is_current {
                 self.tokens.insert(ticket.number, ticket.token.clone());
                 self.count += 1;
             }

@@ -83,7 +83,7 @@ async fn process(client: &Client, job: &Message, attempt: usize) -> Result<(), E
 async fn read_results(client: &Client) -> BTreeSet<(u32, usize)> {
     client.send("/queue/results").await.unwrap();
     let (mut results, mut stored) =
-        (client.subscribe("/queue/results").await.unwrap(), BTreeSet::new());
+        (client.subscribe("/queue/results").prefetch(1000).await.unwrap(), BTreeSet::new());
     loop {
         let result = results.next().await.unwrap();
         let Some(attempt) = result.header("attempt") else { return stored };

@@ -186,7 +186,7 @@ impl Audit<'_> {
     pub(crate) async fn read(self, expected: usize) -> Vec<u32> {
         let mut messages = match self.subscription {
             Some(subscription) => subscription,
-            None => self.client.subscribe(self.queue).await.unwrap(),
+            None => self.client.subscribe(self.queue).ack_mode(AckMode::Auto).await.unwrap(),
         };
         self.client.send(self.queue).body(MARKER).await.unwrap();
         let mut numbers = Vec::new();

@@ -18,6 +18,7 @@ mod acknowledging;
 mod adaptations;
 mod backlog;
 mod conflicts;
+mod default_mode;
 mod ending;
 mod full_disk;
 mod guarantees;

@@ -19,6 +19,8 @@ const TOPIC: &str = "/topic/orders";
 const EXCHANGE: &str = "/exchange/amq.direct/orders";
 /// The program's default id.
 const BILLING: &str = "billing-orders";
+/// The id that a client generates for a reader that sets none.
+const GENERATED_ID: &str = "1";
 const SHIPPING: &str = "shipping-orders";
 /// Together these overfill the output pipes of two readers, so a reader that the test does not
 /// read from stops with unacknowledged orders.
@@ -138,7 +140,7 @@ async fn assert_deletion_removes_only_its_backlog(url: &str) {
 /// Follows the recipe's note on a reader that had no id.
 async fn assert_upgrade_finds_the_old_backlog(url: &str) {
     let old_reader = Client::connect(url).await.unwrap();
-    let mut orders = subscribe(&old_reader, TOPIC).await.unwrap();
+    let mut orders = subscribe(&old_reader, TOPIC).id(GENERATED_ID).await.unwrap();
     publish(url, 0..1).await;
     let order = with_timeout(orders.next()).await.unwrap();
     let old_id = order.header("subscription").unwrap().into_owned();
@@ -157,7 +159,8 @@ async fn assert_upgrade_finds_the_old_backlog(url: &str) {
 /// Follows the recipe's steps to a new id, for a reader that had neither an id nor `auto-delete:false`.
 async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     let old_reader = Client::connect(url).await.unwrap();
-    let mut orders = subscribe_with_only_durable(&old_reader, TOPIC).await.unwrap();
+    let mut orders =
+        subscribe_with_only_durable(&old_reader, TOPIC).id(GENERATED_ID).await.unwrap();
     publish(url, 0..ORDERS).await;
     let new_reader = Reader::start(url, &[]).await;
     publish(url, ORDERS..2 * ORDERS).await;
@@ -191,7 +194,7 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     delete(url, BILLING).await;
 }
 
-/// Follows the recipe's note on `/exchange`, and its steps to a new id for a reader that did not.
+/// Follows the recipe's steps to a new id, for a reader of `/exchange` that lacked `exclusive:false`.
 async fn assert_exchange_needs_a_non_exclusive_queue(url: &str) {
     // STOMP cannot delete the new queue, so each run has its own key.
     let exchange = format!("{EXCHANGE}-{}", fastrand::u64(..));
@@ -310,7 +313,7 @@ async fn publish_to(url: &str, destination: &str, orders: Range<usize>) {
     client.disconnect().await;
 }
 
-/// Prepares a subscription with the recipe's headers, but without an id.
+/// Prepares a subscription with the headers of `durable`, but without an id.
 fn subscribe<'a>(client: &'a Client, destination: &str) -> Subscribe<'a> {
     subscribe_with_only_durable(client, destination).header("auto-delete", "false")
 }

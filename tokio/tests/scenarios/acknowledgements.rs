@@ -199,7 +199,7 @@ async fn ack_on_take_leaves_untaken_messages_with_the_broker() {
     let mut jobs = client.subscribe("/queue/a").ack_on_take().await.unwrap();
     jobs.next().await.unwrap().ack().await.unwrap();
     sleep(secs(60)).await;
-    assert_eq!(broker.unacknowledged("/queue/a"), 64);
+    assert_eq!(broker.unacknowledged("/queue/a"), 16);
     assert_eq!(jobs.take(199).count().await, 199);
     client.disconnect().await;
     run_until_idle().await;
@@ -341,20 +341,22 @@ async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message()
 }
 
 #[tokio::test(start_paused = true)]
-async fn default_prefetch_of_ack_on_take_is_not_inherited_on_rabbitmq() {
-    for (server, calls, counts) in [
+async fn manual_acknowledgements_never_inherit_a_prefetch() {
+    let relay = config().profile(stomp_tokio::Profile::Spring);
+    for (config, server, calls, counts) in [
         // Each word is one `subscribe` call, followed by the `prefetch-count` that each must send.
-        (RABBITMQ, "plain take plain plain", "- 64 0 0"),
-        (RABBITMQ, "limit plain take plain", "5 - 64 5"),
-        (RABBITMQ, "take header plain", "64 7 7"),
-        (RABBITMQ, "limited-take plain", "5 -"),
-        (ACTIVEMQ, "take plain", "64 -"),
+        (config(), RABBITMQ, "plain take plain", "1000 16 1000"),
+        (config(), RABBITMQ, "limit plain limited-take header", "5 1000 5 7"),
+        (config(), "server:stomp-broker/0.2.0\n", "default plain", "1 1000"),
+        (config(), ACTIVEMQ, "take plain", "16 -"),
+        (relay, RABBITMQ, "plain default plain", "- 1 1000"),
     ] {
-        let (client, _peer, mut connection) = start_as(config(), server).await;
+        let (client, _peer, mut connection) = start_as(config, server).await;
         let mut kept = Vec::new();
         for (call, count) in calls.split(' ').zip(counts.split(' ')) {
             let subscribe = client.subscribe("/a").ack_mode(AckMode::Client);
             let subscribe = match call {
+                "default" => client.subscribe("/queue/a"),
                 "take" => subscribe.ack_on_take(),
                 "limit" => subscribe.prefetch(5),
                 "limited-take" => subscribe.ack_on_take().prefetch(5),

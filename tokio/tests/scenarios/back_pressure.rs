@@ -57,7 +57,8 @@ async fn slow_acknowledging_reader_stays_within_capacity_and_keeps_its_session()
 #[tokio::test(start_paused = true)]
 async fn overflow_returns_the_buffered_messages_and_the_reason() {
     let (broker, client) = connect_with_backlog().await;
-    let mut jobs = client.subscribe("/queue/jobs").capacity(2).max_parked_len(3000).await.unwrap();
+    let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto);
+    let mut jobs = jobs.capacity(2).max_parked_len(3000).await.unwrap();
     within_a_second(client.send("/queue/other")).await.unwrap();
     for number in 0..2 + 3 {
         assert_eq!(jobs.next().await.unwrap().body(), &job(number));
@@ -72,7 +73,7 @@ async fn overflow_returns_the_buffered_messages_and_the_reason() {
 async fn overflow_despite_a_prefetch_in_auto_mode_names_settings_that_prevent_it() {
     async fn end_reason(configure: fn(Subscribe<'_>) -> Subscribe<'_>) -> Option<EndReason> {
         let client = Broker::strict().config().connect().await.unwrap();
-        let jobs = client.subscribe("/queue/jobs").max_parked_len(100_000);
+        let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto).max_parked_len(100_000);
         let jobs = configure(jobs).await.unwrap();
         for number in 0..JOBS {
             client.send("/queue/jobs").body(job(number)).await.unwrap();
@@ -95,10 +96,11 @@ async fn stopped_reader_does_not_block_another_subscription() {
     for (limit, waited, has_ended) in [(usize::MAX, 0, false), (50_000, 5, true)] {
         let (broker, client) = connect_with_backlog().await;
         let mut other = client.subscribe("/queue/other").await.unwrap();
-        let jobs = client.subscribe("/queue/jobs").max_parked_len(limit).await.unwrap();
+        let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto);
+        let jobs = jobs.max_parked_len(limit).await.unwrap();
+        let start = tokio::time::Instant::now();
         run_until_idle().await;
         broker.put("/queue/other", "stop");
-        let start = tokio::time::Instant::now();
         assert_eq!(
             tokio::time::timeout(secs(60), other.next()).await.unwrap().unwrap().body(),
             "stop"
@@ -112,7 +114,8 @@ async fn slow_reader_loses_nothing_while_another_reader_waits() {
     let (_broker, client) = connect_with_backlog().await;
     let mut other = client.subscribe("/queue/other").await.unwrap();
     tokio::spawn(async move { other.next().await });
-    let mut jobs = client.subscribe("/queue/jobs").max_parked_len(50_000).await.unwrap();
+    let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto);
+    let mut jobs = jobs.max_parked_len(50_000).await.unwrap();
     for number in 0..JOBS {
         assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), &job(number));
         sleep(secs(4)).await;
@@ -204,7 +207,7 @@ async fn subscription_becomes_active_although_its_buffer_is_full() {
     for unread in [63, 64, 500] {
         let broker = Broker::strict();
         let client = broker.config().connect().await.unwrap();
-        let updates = client.subscribe("/topic/prices").await.unwrap();
+        let updates = client.subscribe("/topic/prices").capacity(64).await.unwrap();
         (0..unread).for_each(|_| broker.put("/topic/prices", "1"));
         run_until_idle().await;
         broker.cut();
@@ -398,8 +401,8 @@ async fn heart_beats_continue_while_reading_is_paused() {
 #[tokio::test(start_paused = true)]
 async fn buffering_subscription_blocks_no_call() {
     let (_broker, client) = connect_with_backlog().await;
-    let jobs = client.subscribe("/queue/jobs").capacity(1).overflow(Overflow::Buffer);
-    let mut jobs = jobs.await.unwrap();
+    let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto).capacity(1);
+    let mut jobs = jobs.overflow(Overflow::Buffer).await.unwrap();
     for number in JOBS..JOBS + 200 {
         within_a_second(client.send("/queue/jobs").body(job(number))).await.unwrap();
     }
@@ -421,6 +424,6 @@ async fn ack_with_ack_on_take_fails_only_if_the_message_was_stale_when_taken() {
         let message = jobs.next().await.unwrap();
         assert_eq!(message.is_stale(), overflows);
         assert_eq!(message.ack().await.is_err(), overflows);
-        assert_eq!(message.nack().await.is_err(), overflows);
+        assert_eq!(message.nack().await, Err(stomp_tokio::Error::Stale));
     }
 }

@@ -41,8 +41,8 @@ async fn flushes_read_ahead_up_to_half_of_the_limit() {
         let broker = Broker::strict();
         (0..100).for_each(|_| broker.put("/queue/jobs", vec![b'x'; 10_000]));
         let client = broker.config().connect().await.unwrap();
-        let jobs = client.subscribe("/queue/jobs").capacity(1).max_parked_len(limit);
-        let jobs = jobs.await.unwrap();
+        let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto);
+        let jobs = jobs.capacity(1).max_parked_len(limit).await.unwrap();
         for _ in 0..200 {
             within_a_second(client.flush()).await.unwrap();
             run_until_idle().await;

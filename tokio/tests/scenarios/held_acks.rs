@@ -135,11 +135,11 @@ async fn only_the_acks_that_were_held_follow_the_commit_with_or_without_receipts
         let transaction = client.begin().await.unwrap();
         transaction.ack(&a).await.unwrap();
         let transaction = transaction.hold_acks();
-        transaction.nack(&b).await.unwrap();
+        transaction.nack_with(&b, &[("requeue", "false")]).await.unwrap();
         transaction.ack(&c).await.unwrap();
         let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
         assert_eq!(outcome, (Ok(()), "BEGIN ACK:a COMMIT NACK:b ACK:c".into()));
-        assert_eq!([a.ack().await, b.nack().await, c.ack().await], [Ok(()), Ok(()), Ok(())]);
+        assert_eq!([a.ack().await, c.ack().await], [Ok(()), Ok(())]);
         assert_eq!(confirm_all(&mut connection).await, "");
     }
 }

@@ -114,7 +114,7 @@ async fn each_frame_is_logged_on_one_line_without_secrets() {
     assert_eq!(
         frames(),
         [
-            r#"sending CONNECT accept-version:"1.0,1.1,1.2" host:"v" login:<redacted> passcode:<redacted> key:<redacted>"#,
+            r#"sending CONNECT accept-version:"1.0,1.1,1.2" host:"v" login:<redacted> passcode:<redacted> heart-beat:"0,10000" key:<redacted>"#,
             r#"received CONNECTED version:"1.2" key:<redacted>"#,
             r#"sending SUBSCRIBE id:"1" destination:"/a" key:<redacted> receipt:"1""#,
             r#"received RECEIPT receipt-id:"1""#,
@@ -199,10 +199,10 @@ async fn message_that_fits_no_subscription_is_reported_once_in_each_session() {
     let client = config.connect_in_background();
     for _ in 0..2 {
         let mut connection = peer.answer("CONNECTED\n\n\0").await;
-        let mut jobs = connection.confirm_subscribe(client.subscribe("/queue/a")).await;
+        let mut jobs = connection.confirm_subscribe(client.subscribe("/a")).await;
         warnings();
-        connection.write(&message("subscription:ended\ndestination:/queue/b")).await;
-        connection.write(&message("destination:/queue/a")).await;
+        connection.write(&message("subscription:ended\ndestination:/b")).await;
+        connection.write(&message("destination:/a")).await;
         jobs.next().await.unwrap();
         assert_eq!(warnings(), "");
 

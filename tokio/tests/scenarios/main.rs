@@ -6,6 +6,8 @@ mod acknowledgements;
 mod back_pressure;
 mod batching;
 mod connecting;
+mod default_mode;
+mod durable;
 mod errors;
 mod escaped_ids;
 mod flushing;

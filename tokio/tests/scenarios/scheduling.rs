@@ -153,7 +153,8 @@ async fn paused_task_is_not_woken_for_each_small_message() {
         ready(Ok(tokio::io::join(CountedReads(input, Arc::clone(&counter)), output)))
     });
     let client = connect.await.unwrap();
-    let mut jobs = client.subscribe("/queue/jobs").await.unwrap();
+    let jobs = client.subscribe("/queue/jobs").ack_mode(stomp_tokio::AckMode::Auto);
+    let mut jobs = jobs.capacity(64).await.unwrap();
     run_until_idle().await;
     reads.store(0, Relaxed);
     for _ in 0..300 {

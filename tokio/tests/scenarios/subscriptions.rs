@@ -326,6 +326,8 @@ async fn message_is_not_returned_if_a_nack_could_do_harm() {
         let jobs = connection.confirm_subscribe(client.subscribe("/a").ack_on_take()).await;
         let head = "subscription:1\nmessage-id:a\nack:a\ndestination:/a";
         connection.write(&format!("MESSAGE\n{head}\n{line}\n\n\0")).await;
+        // A later message must not overtake one that stays.
+        connection.deliver("1", "fresh").await;
         run_until_idle().await;
         drop(jobs);
         let frames = connection.read_available().await;

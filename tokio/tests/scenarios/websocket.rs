@@ -19,11 +19,12 @@ type Socket = WebSocketStream<DuplexStream>;
 const MESSAGE: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\n\nbody\0";
 
 pub(crate) fn plain() -> Config {
-    Config::new("ws://broker.test".parse().unwrap()).receipts(false)
+    Config::new("ws://broker.test".parse().unwrap()).heart_beat(HeartBeat::NONE).receipts(false)
 }
 
 pub(crate) fn with_heart_beats() -> Config {
-    Config::recommended("ws://broker.test".parse().unwrap()).receipts(false)
+    let config = Config::recommended("ws://broker.test".parse().unwrap());
+    config.heart_beat(HeartBeat::every(secs(10))).receipts(false)
 }
 
 /// Starts the only session that the client gets. `headers` are added to CONNECTED.
@@ -56,6 +57,17 @@ async fn pings_replace_missing_heart_beats() {
         assert_eq!(count_pings(&mut socket).await, pings, "{headers}");
         assert!(client.state().is_connected());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn recommended_sends_heart_beats_only_to_addresses_without_websocket() {
+    let config = Config::recommended("stomp://broker.test".parse().unwrap());
+    let (config, mut peer) = Peer::attach(config.or("ws://broker.test".parse().unwrap()));
+    let _client = config.connect_in_background();
+    assert_eq!(header(&peer.accept().await.connect, "heart-beat"), Some("10000,10000"));
+    let mut socket = accept_async(peer.stream().await).await.unwrap();
+    let connect = socket.next().await.unwrap().unwrap();
+    assert_eq!(header(connect.to_text().unwrap(), "heart-beat"), Some("0,10000"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -225,7 +225,7 @@ async fn subscribe_to_an_existing_or_quorum_queue_outlasts_the_restart_of_its_no
     ];
     for (destination, headers, outlasts) in cases {
         let client = connect(plain(), RABBITMQ, vec![DIED; 20]).await;
-        let mut subscribe = client.subscribe(destination);
+        let mut subscribe = client.subscribe(destination).id("reader");
         for (name, value) in headers {
             subscribe = subscribe.header(*name, *value);
         }

@@ -8,7 +8,7 @@ use cpu_time::ThreadTime;
 use memchr::memmem::Finder;
 use tokio::sync::oneshot;
 
-use crate::loops::{Loop, QUEUE, WINDOW};
+use crate::loops::{Loop, QUEUE};
 
 /// Serves one connection on a new thread.
 ///
@@ -49,7 +49,8 @@ fn serve(socket: &TcpStream, kind: Loop, count: usize) -> io::Result<()> {
             b"SUBSCRIBE" => {
                 let id = header(&frame, &id).unwrap();
                 message_start = format!("MESSAGE\nsubscription:{id}\ndestination:{QUEUE}\n");
-                (completed, credit) = if kind == Loop::Ack { (0, WINDOW) } else { (count, count) };
+                (completed, credit) =
+                    if matches!(kind, Loop::Next(_)) { (count, count) } else { (0, kind.window()) };
             }
             other => panic!("unexpected frame or end of stream: \"{}\"", other.escape_ascii()),
         }

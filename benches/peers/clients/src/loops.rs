@@ -20,6 +20,8 @@ pub(crate) const WINDOW: usize = 1000;
 pub(crate) enum Loop {
     /// Receives in `auto` mode.
     Next(Bodies),
+    /// Receives in stomp-tokio's default mode with this prefetch, so `next` acknowledges.
+    Queue(Bodies, u16),
     /// Receives and acknowledges each message, with a prefetch of [`WINDOW`].
     Ack,
     /// Sends without receipts, and awaits each call.
@@ -47,13 +49,17 @@ pub(crate) type Job = (&'static str, Loop, Style);
 
 const NEXT: Job = ("next", Loop::Next(Bodies::Fixed(BODY.len())), Style::Usual);
 
-pub(crate) const JOBS: [Job; 14] = [
+pub(crate) const JOBS: [Job; 18] = [
     NEXT,
     ("next-1kB", Loop::Next(Bodies::Fixed(1000)), Style::Usual),
     ("next-30kB", Loop::Next(Bodies::Fixed(30_000)), Style::Usual),
     ("next-100kB", Loop::Next(Bodies::Fixed(100_000)), Style::Usual),
     ("next-1MB", Loop::Next(Bodies::Fixed(1_000_000)), Style::Usual),
     ("next-mix", Loop::Next(Bodies::Mix), Style::Usual),
+    ("queue-1", Loop::Queue(Bodies::Fixed(BODY.len()), 1), Style::Usual),
+    ("queue-1000", Loop::Queue(Bodies::Fixed(BODY.len()), 1000), Style::Usual),
+    ("queue-1-100kB", Loop::Queue(Bodies::Fixed(100_000), 1), Style::Usual),
+    ("queue-1000-100kB", Loop::Queue(Bodies::Fixed(100_000), 1000), Style::Usual),
     ("ack", Loop::Ack, Style::Usual),
     ("ack-unbatched", Loop::Ack, Style::Unbatched),
     ("no-receipt", Loop::NoReceipt, Style::Usual),
@@ -69,13 +75,17 @@ pub(crate) const BROKER_JOBS: [Job; 2] = [("confirmed", Loop::Confirmed, Style::
 
 impl Loop {
     pub(crate) fn window(self) -> usize {
-        if self == Self::OneByOne { 1 } else { WINDOW }
+        match self {
+            Self::OneByOne => 1,
+            Self::Queue(_, prefetch) => prefetch.into(),
+            _ => WINDOW,
+        }
     }
 
     /// Returns the body of the message with this number.
     pub(crate) fn body(self, number: usize) -> &'static [u8] {
         match self {
-            Self::Next(bodies) => bodies.get(number),
+            Self::Next(bodies) | Self::Queue(bodies, _) => bodies.get(number),
             _ => &BODY,
         }
     }
@@ -83,7 +93,10 @@ impl Loop {
     /// Returns the number of messages in a round, unless the command line sets it.
     pub(crate) fn default_count(self) -> usize {
         match self {
-            Self::Next(Bodies::Fixed(len)) => (300_000_000 / len).min(100_000),
+            Self::Queue(Bodies::Fixed(len), 1) => (300_000_000 / len).min(10_000),
+            Self::Next(Bodies::Fixed(len)) | Self::Queue(Bodies::Fixed(len), _) => {
+                (300_000_000 / len).min(100_000)
+            }
             Self::Next(Bodies::Mix) => 3000,
             Self::OneByOne => 10_000,
             _ => 100_000,
@@ -114,7 +127,9 @@ impl Client {
     /// compare stomp-tokio's `Client` with async-stomp.
     pub(crate) fn runs(self, kind: Loop, style: Style) -> bool {
         match self {
-            Self::Ours | Self::AsyncStomp => true,
+            Self::Ours => true,
+            _ if matches!(kind, Loop::Queue(..)) => false,
+            Self::AsyncStomp => true,
             Self::OurDriver => style == Style::Usual && kind != Loop::Start,
             Self::Iridium => style == Style::Usual,
         }
@@ -142,17 +157,21 @@ async fn ours(address: &str, kind: Loop, count: usize) -> Connection {
     let client = stomp_tokio::Client::connect(&url).await.unwrap();
     let send = || client.send(QUEUE).body(BODY.to_vec());
     match kind {
-        Loop::Next(_) | Loop::Ack => {
-            let mut request = client.subscribe(QUEUE);
-            if kind == Loop::Ack {
-                let mode = stomp_tokio::AckMode::ClientIndividual;
-                request = request.ack_mode(mode).prefetch(WINDOW as u16);
-            }
+        Loop::Next(_) | Loop::Queue(..) | Loop::Ack => {
+            let request = client.subscribe(QUEUE);
+            let request = match kind {
+                Loop::Queue(_, prefetch) => request.prefetch(prefetch),
+                Loop::Ack => {
+                    request.ack_mode(stomp_tokio::AckMode::ClientIndividual).prefetch(WINDOW as u16)
+                }
+                _ => request.ack_mode(stomp_tokio::AckMode::Auto),
+            };
             let mut messages = request.await.unwrap();
             for number in 0..count {
                 let message = messages.next().await.unwrap();
                 assert_eq!(message.body().len(), kind.body(number).len());
-                if kind == Loop::Ack {
+                // No further `next` acknowledges the last message.
+                if kind == Loop::Ack || number + 1 == count {
                     message.ack().await.unwrap();
                 }
             }
@@ -190,6 +209,7 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
     let client = iridium_stomp::Connection::connect(address, LOGIN, LOGIN, "0,0").await.unwrap();
     let frame = || Frame::new("SEND").header("destination", QUEUE).set_body(BODY);
     match kind {
+        Loop::Queue(..) => unreachable!("only stomp-tokio's `Client` has this mode"),
         Loop::Next(_) | Loop::Ack => {
             let mode = if kind == Loop::Ack { AckMode::ClientIndividual } else { AckMode::Auto };
             // It does not stop reading, and by default ends a subscription that is 1,024 behind.
@@ -232,6 +252,7 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
 async fn async_stomp(address: &str, kind: Loop, style: Style, count: usize) -> Connection {
     let mut client = connect_async_stomp(address).await;
     match kind {
+        Loop::Queue(..) => unreachable!("only stomp-tokio's `Client` has this mode"),
         Loop::Next(_) | Loop::Ack => {
             let ack = (kind == Loop::Ack).then_some(async_stomp::AckMode::ClientIndividual);
             let request = ToServer::Subscribe { destination: QUEUE.into(), id: "1".into(), ack };

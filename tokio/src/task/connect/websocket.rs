@@ -63,7 +63,7 @@ impl MonitoredWebSocket {
         let socket = Observed { socket, has_read: false, is_blocked: false, has_unblocked: false };
         let stream =
             WebSocketStream::from_partially_read(socket, unread, Role::Client, Some(limits)).await;
-        let interval = Duration::from_millis(config.heart_beat.incoming.into());
+        let interval = Duration::from_millis(config.websocket_heart_beat.incoming.into());
         let timing = config.peer.heart_beat_timing();
         let mut this = Self {
             inner: WebSocket::tungstenite(stream),

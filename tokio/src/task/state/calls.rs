@@ -14,7 +14,7 @@ use crate::error::{CallError, EndReason, Error};
 use crate::status::SubscriptionStatus;
 use crate::task::call::{Call, Instruction, Key, Operation, SubscribeOptions};
 use crate::task::frames::{ProtoClient, Queued, queued_len};
-use crate::task::message_queue::{Bounds, MessageQueue};
+use crate::task::message_queue::{Acking, Bounds, MessageQueue};
 use crate::task::replies::REPLY_QUEUE;
 use crate::task::requests::Requests;
 use crate::task::unacked::Unacked;
@@ -75,7 +75,7 @@ impl ClientState {
                 self.accept(call, now);
             }
             Instruction::Drain(key, unsubscribe) => match self.subscriptions.get(key) {
-                Some(entry) if entry.options.ack_mode != AckMode::Auto && self.live.is_some() => {
+                Some(entry) if entry.expects_acks && self.live.is_some() => {
                     entry.messages.end(EndReason::Drained);
                 }
                 Some(_) => self.accept(unsubscribe, now),
@@ -87,10 +87,12 @@ impl ClientState {
     fn subscribe_to_replies(&mut self, now: Instant) {
         let destination = self.replies.queue.clone();
         let has_receipt = self.uses_receipts;
-        let unacked = Unacked::new(destination.clone(), None, Arc::clone(&self.signals));
-        let options = SubscribeOptions { destination, has_receipt, ..SubscribeOptions::default() };
+        let unacked = Unacked::new(destination.clone(), Arc::clone(&self.signals));
+        let acking = Acking::Chosen(AckMode::Auto);
+        let options =
+            SubscribeOptions { destination, has_receipt, acking, ..SubscribeOptions::default() };
         // The message queue stays empty, because each reply goes to its request.
-        let messages = MessageQueue::new(Bounds::default(), false, unacked);
+        let messages = MessageQueue::new(Bounds::default(), acking, None, unacked);
         self.subscriptions.add(REPLY_QUEUE, Arc::new(options), Arc::new(messages));
         if self.live.is_some() {
             self.resubscribes.plan(REPLY_QUEUE);
@@ -206,7 +208,6 @@ impl ClientState {
             protocol,
             subscriptions: &mut self.subscriptions,
             transactions: &mut live.transactions,
-            prefetch: &mut live.prefetch,
             body_buffer: &mut self.body_buffer,
             has_warned_of_kept_messages: &mut self.has_warned_of_kept_messages,
             peer: &self.peer,

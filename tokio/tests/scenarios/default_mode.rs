@@ -1,0 +1,287 @@
+//! A subscription without a chosen mode acknowledges a queue's message once its reader has finished it.
+
+use core::future::pending;
+
+use futures_util::{FutureExt, StreamExt};
+use stomp_tokio::testing::Broker;
+use stomp_tokio::{AckMode, Client, Error, Profile, Subscribe, Subscription, Version};
+use tokio::runtime::Builder;
+use tokio::time::{Instant, sleep};
+
+use crate::acknowledgements::confirm_all;
+use crate::logs::warnings;
+use crate::peer::{
+    ACTIVEMQ, ARTEMIS, Peer, RABBITMQ, assert_pending, config, header, run_until_idle, secs, start,
+    start_as, within_a_second,
+};
+
+const QUEUE: &str = "/queue/a";
+
+/// Subscribes to a queue with the jobs `0..count`.
+async fn worker(count: usize) -> (Broker, Client, Subscription) {
+    let broker = Broker::strict();
+    (0..count).for_each(|job| broker.put(QUEUE, job.to_string()));
+    let client = broker.config().connect().await.unwrap();
+    let jobs = client.subscribe(QUEUE).await.unwrap();
+    (broker, client, jobs)
+}
+
+async fn left_after_disconnect(broker: &Broker, client: &Client) -> usize {
+    client.disconnect().await;
+    run_until_idle().await;
+    assert!(client.state().is_disconnect_confirmed);
+    broker.waiting(QUEUE)
+}
+
+/// Starts a subscription from a destination and its headers, such as `/topic/a durable=true`.
+pub(crate) fn subscribe<'a>(client: &'a Client, text: &str) -> Subscribe<'a> {
+    let mut words = text.split(' ');
+    let subscribe = client.subscribe(words.next().unwrap());
+    let headers = words.map(|word| word.split_once('=').unwrap());
+    headers.fold(subscribe, |subscribe, (name, value)| subscribe.header(name, value))
+}
+
+#[tokio::test(start_paused = true)]
+async fn mode_and_the_buffer_of_a_lost_session_depend_on_the_destination() {
+    // The last two columns are the prefetch, which `auto` mode lacks, and whether a message that
+    // was received before a reconnect is still returned.
+    for (server, text, prefetch, is_kept) in [
+        (RABBITMQ, "/queue/a", Some("1"), false),
+        (RABBITMQ, "/amq/queue/a", Some("1"), false),
+        (RABBITMQ, "/topic/a durable=true auto-delete=false", Some("1"), false),
+        (RABBITMQ, "/topic/a durable=true", Some("1"), true),
+        (RABBITMQ, "/exchange/a/b durable=true auto-delete=false", Some("1"), true),
+        (RABBITMQ, "/exchange/a/b x-queue-name=q", Some("1"), true),
+        (RABBITMQ, "/queue/a durable=false", Some("1"), true),
+        (RABBITMQ, "/queue/a auto-delete=true", None, true),
+        (RABBITMQ, "/queue/a exclusive=true", None, true),
+        (RABBITMQ, "/amq/queue/amq.rabbitmq.reply-to", None, true),
+        (RABBITMQ, "/topic/a", None, true),
+        (RABBITMQ, "/topic/a durable=false", None, true),
+        (ACTIVEMQ, "a", Some("1"), false),
+        (ACTIVEMQ, "/topic/a activemq.subscriptionName=n", Some("1"), false),
+        (ACTIVEMQ, "/temp-queue/a", None, true),
+        (ARTEMIS, "a", Some("64513"), true),
+        (ARTEMIS, "a subscription-type=ANYCAST", Some("1"), false),
+        (ARTEMIS, "a subscription-type=MULTICAST", None, true),
+        (ARTEMIS, "/topic/a::b", Some("1"), false),
+        (ARTEMIS, "a durable-subscription-name=n", Some("1"), false),
+        ("", "/queue/a", Some("1"), true),
+        ("", "/user/queue/a", None, true),
+    ] {
+        let (client, mut peer, mut connection) = start_as(config(), server).await;
+        let call = within_a_second(subscribe(&client, text).id("s"));
+        let (jobs, frame) = tokio::join!(call, connection.confirm());
+        let limit = header(&frame, "prefetch-count").or(header(&frame, "consumer-window-size"));
+        let mode = prefetch.map(|_| "client-individual");
+        assert_eq!((header(&frame, "ack"), limit), (mode, prefetch), "{text}");
+
+        connection.deliver("s", "old").await;
+        drop(connection);
+        let mut connection = peer.accept_as(server).await;
+        connection.confirm().await;
+        connection.deliver("s", "new").await;
+        let mut jobs = jobs.unwrap();
+        let first = within_a_second(jobs.next()).await.unwrap();
+        assert_eq!(first.body() == "old", is_kept, "{text}");
+        if is_kept {
+            assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), "new");
+        }
+        assert_eq!(confirm_all(&mut connection).await, "", "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn computed_headers_count_and_a_prefetch_keeps_the_mode() {
+    let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+    let named = || vec![("x-queue-name".to_owned(), "q".to_owned())];
+    let call = client.subscribe("/topic/a").headers_from(named).prefetch(9);
+    let (_jobs, frame) = tokio::join!(within_a_second(call), connection.confirm());
+    assert_eq!(header(&frame, "ack"), Some("client-individual"));
+    assert_eq!(header(&frame, "prefetch-count"), Some("9"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn stomp_1_0_gets_client_mode() {
+    let (config, mut peer) = Peer::attach(config().versions(Version::V1_0));
+    let client = config.connect_in_background();
+    let mut connection = peer.answer("CONNECTED\n\n\0").await;
+    let mut kept = Vec::new();
+    for call in [client.subscribe(QUEUE), client.subscribe("/a").ack_on_take()] {
+        let (jobs, frame) = tokio::join!(within_a_second(call), connection.confirm());
+        assert_eq!(header(&frame, "ack"), Some("client"));
+        kept.push(jobs);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_is_acknowledged_once_when_the_next_is_requested() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
+    connection.deliver("1", "a").await;
+    drop(jobs.next().await);
+    drop(jobs.next()); // A future that is never polled requests nothing.
+    assert_eq!(confirm_all(&mut connection).await, "");
+    assert_pending(jobs.next()).await;
+    assert_pending(jobs.next()).await;
+    assert_eq!(confirm_all(&mut connection).await, "ACK:a");
+
+    connection.deliver("1", "b").await;
+    jobs.next().await.unwrap().ack().await.unwrap();
+    connection.deliver("1", "c").await;
+    jobs.next().await.unwrap().nack().await.unwrap();
+    connection.deliver("1", "d").await;
+    let last = StreamExt::next(&mut jobs).await.unwrap();
+    assert_pending(StreamExt::next(&mut jobs)).await;
+    assert_eq!((last.ack().await, last.nack().await), (Ok(()), Err(Error::Stale)));
+    assert_eq!(confirm_all(&mut connection).await, "ACK:b NACK:c ACK:d");
+}
+
+#[tokio::test(start_paused = true)]
+async fn cancelled_calls_skip_no_job_and_acknowledge_none_unseen() {
+    let (broker, _client, mut jobs) = worker(300).await;
+    let mut seen = 0;
+    while seen < 300 {
+        if let Some(job) = jobs.next().now_or_never() {
+            assert_eq!(job.unwrap().body(), &seen.to_string());
+            seen += 1;
+        }
+        tokio::task::yield_now().await;
+        assert!(broker.waiting(QUEUE) + broker.unacknowledged(QUEUE) >= 300 - seen);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_deliberate_end_acknowledges_the_job_in_hand() {
+    for (end, left) in [("drop", 3), ("unsubscribe", 2), ("disconnect", 2), ("drain", 2)] {
+        let (broker, client, mut jobs) = worker(3).await;
+        let _job = jobs.next().await.unwrap();
+        warnings();
+        match end {
+            "drop" => drop(jobs),
+            "unsubscribe" => jobs.unsubscribe().await.unwrap(),
+            "disconnect" => client.disconnect().await,
+            _ => {
+                jobs.drain();
+                run_until_idle().await;
+                assert!(jobs.next().await.is_none());
+                drop(jobs);
+            }
+        }
+        assert_eq!(left_after_disconnect(&broker, &client).await, left, "{end}");
+        assert_eq!(warnings().contains("delivers that message again"), end == "drop", "{end}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_leaves_a_job_that_another_task_still_handles() {
+    for (is_finished, left) in [(false, 3), (true, 2)] {
+        let (broker, client, mut jobs) = worker(3).await;
+        tokio::spawn(async move {
+            let job = jobs.next().await.unwrap();
+            if is_finished {
+                drop(job);
+            }
+            pending::<()>().await;
+        });
+        run_until_idle().await;
+        assert_eq!(left_after_disconnect(&broker, &client).await, left);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn holding_messages_does_not_stall_the_reader() {
+    let (broker, client, mut jobs) = worker(100).await;
+    let held: Vec<_> = within_a_second(jobs.by_ref().take(100).collect()).await;
+    assert_eq!((held.len(), left_after_disconnect(&broker, &client).await), (100, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn job_of_a_lost_session_comes_back_and_its_ack_succeeds() {
+    let (broker, client, mut jobs) = worker(2).await;
+    let job = jobs.next().await.unwrap();
+    broker.cut();
+    sleep(secs(1)).await;
+    assert_eq!((job.ack().await, job.nack().await), (Ok(()), Err(Error::ConnectionLost)));
+    assert_eq!(jobs.next().await.unwrap().body(), "0");
+    assert_eq!(client.flush().await, Ok(()));
+    assert_eq!(left_after_disconnect(&broker, &client).await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_without_acks_works_unless_the_application_asked_for_them() {
+    const MESSAGE: &str = "MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/queue/a\n\n\0";
+    let (client, _peer, mut connection) = start(config()).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
+    connection.write(MESSAGE).await;
+    assert_eq!(jobs.next().await.unwrap().nack().await, Err(Error::Stale));
+    // The server does not deliver again, so `drain` has to accept what is in flight.
+    jobs.drain();
+    run_until_idle().await;
+    connection.write(MESSAGE).await;
+    assert_eq!(confirm_all(&mut connection).await, "UNSUBSCRIBE:1");
+    assert_eq!(within_a_second(jobs.count()).await, 1);
+
+    let (client, _peer, mut connection) = start(config()).await;
+    let manual = client.subscribe(QUEUE).ack_mode(AckMode::ClientIndividual);
+    let _jobs = connection.confirm_subscribe(manual).await;
+    connection.write(MESSAGE).await;
+    run_until_idle().await;
+    assert!(client.state().last_error.unwrap().to_string().ends_with("MESSAGE without ack"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn nack_on_artemis_keeps_the_job_unless_it_asks_to_discard() {
+    let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
+    connection.deliver("1", "a").await;
+    let job = jobs.next().await.unwrap();
+    warnings();
+    let error = job.nack().await.unwrap_err().to_string();
+    assert!(error.contains("`forward`") && error.contains("`nack_with("), "{error}");
+    assert!(warnings().contains("stays unacknowledged"));
+    assert_pending(jobs.next()).await;
+    assert_eq!(confirm_all(&mut connection).await, "");
+    job.nack_with(&[("requeue", "false")]).await.unwrap();
+    assert_eq!(confirm_all(&mut connection).await, "NACK:a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn topic_is_read_ahead_unless_it_has_a_capacity() {
+    // Half of the default `max_parked_len` is 32 MiB.
+    for (capacity, expected) in [(None, 64 + 32), (Some(8), 8)] {
+        let broker = Broker::strict();
+        let client = broker.config().connect().await.unwrap();
+        let call = client.subscribe("/topic/a");
+        let _news = capacity.into_iter().fold(call, Subscribe::capacity).await.unwrap();
+        let body = bytes::Bytes::from(vec![b'x'; 1 << 20]);
+        (0..120).for_each(|_| broker.put("/topic/a", body.clone()));
+        run_until_idle().await;
+        assert_eq!(client.stats().await.unwrap().frames_received - 2, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_broker_is_replaced() {
+    for (config, seconds) in [(config(), 20..23), (config().profile(Profile::Spring), 30..33)] {
+        let (_client, mut peer, connection) = start_as(config, "heart-beat:10000,0\n").await;
+        assert_eq!(header(&connection.connect, "heart-beat"), Some("0,10000"));
+        let start = Instant::now();
+        peer.accept().await;
+        assert!(seconds.contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
+    }
+}
+
+#[test]
+fn ack_on_take_is_written_when_main_returns() {
+    let runtime =
+        || Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let mut connection = runtime().block_on(async {
+        let (client, _peer, mut connection) = start(config()).await;
+        let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE).ack_on_take()).await;
+        connection.deliver("1", "a").await;
+        jobs.next().await.unwrap();
+        connection
+    });
+    assert!(runtime().block_on(connection.frame()).starts_with("ACK\nid:a\n"));
+}
