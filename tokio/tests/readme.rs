@@ -572,6 +572,7 @@ async fn the_worker_moves_a_job_whose_result_queue_is_full_or_exits_without_losi
         for (queue, body) in [("results", "DONE"), ("jobs.failed", "moved"), ("jobs", "kept")] {
             let mut messages = client.subscribe(format!("/queue/{queue}")).await.unwrap();
             assert_eq!(with_timeout(messages.next()).await.unwrap().body(), body, "{server}");
+            messages.unsubscribe().await.unwrap();
         }
         client.disconnect().await;
     }

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use stomp_tokio::AckMode::Auto;
 use stomp_tokio::{Client, HeartBeat, SubscriptionStatus};
 use tokio::time::{sleep, timeout};
 
@@ -22,7 +23,7 @@ pub(crate) async fn backlog_arrives_without_a_pause(f: &Fixture) -> Verdict {
     for (count, len) in f.quick_or_full(QUICK_BACKLOGS, BACKLOGS) {
         fill(&client, &f.queue, count, len).await?;
         // In `auto` mode, no ACK wakes the client either.
-        let mut backlog = client.subscribe(&f.queue).await.unwrap();
+        let mut backlog = client.subscribe(&f.queue).ack_mode(Auto).await.unwrap();
         for number in 0..count {
             let Ok(message) = timeout(MAX_PAUSE, backlog.next()).await else {
                 return Err(format!("stalled after {number} of {count} messages"));
@@ -41,7 +42,7 @@ pub(crate) async fn flush_causes_no_overflow(f: &Fixture) -> Verdict {
     let (count, len) = (200, 10_000);
     let client = f.direct_client().await;
     fill(&client, &f.queue, count, len).await?;
-    let backlog = client.subscribe(&f.queue).capacity(8).max_parked_len(512 << 10);
+    let backlog = client.subscribe(&f.queue).ack_mode(Auto).capacity(8).max_parked_len(512 << 10);
     let mut backlog = backlog.await.unwrap();
     for number in 0..count {
         let message = f.next(&mut backlog).await?;
@@ -56,7 +57,7 @@ pub(crate) async fn flush_causes_no_overflow(f: &Fixture) -> Verdict {
 
 pub(crate) async fn full_subscription_becomes_active(f: &Fixture) -> Verdict {
     let client = f.client().await;
-    let mut full = client.subscribe(&f.queue).capacity(1).await.unwrap();
+    let mut full = client.subscribe(&f.queue).ack_mode(Auto).capacity(1).await.unwrap();
     fill(&client, &f.queue, 3, 1).await?;
     f.next(&mut full).await?;
     sleep(f.shorten(QUIET)).await;

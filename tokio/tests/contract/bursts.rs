@@ -2,7 +2,7 @@
 //!
 //! The fault itself is a race in RabbitMQ, so no test expects it.
 
-use stomp_tokio::{Config, HeartBeat};
+use stomp_tokio::Config;
 
 use crate::fixture::{all_confirmed, ensure_one_session, start_sending};
 use crate::reconnecting::queue_of_type;
@@ -19,8 +19,7 @@ fn bursts_without_outgoing_heart_beats_are_stored_once() {
     for kind in ["classic", "quorum"] {
         run_over_websocket(RabbitMq, async |f| {
             let queue = queue_of_type(f, &format!("{}-{kind}", f.queue), kind).await;
-            let config = Config::recommended(url.parse().unwrap())
-                .heart_beat(HeartBeat { outgoing: 0, incoming: 10_000 });
+            let config = Config::recommended(url.parse().unwrap());
             let client = config.connect().await.unwrap();
 
             let transaction = client.begin().await.unwrap();

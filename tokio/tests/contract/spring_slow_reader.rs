@@ -57,11 +57,10 @@ async fn wait_for_failure(client: &Client) {
 
 #[test]
 #[ignore = "needs STOMP_SPRING"]
-fn ack_on_take_buffers_the_backlog_of_a_reader_that_takes_nothing() {
+fn client_buffers_the_backlog_of_a_reader_that_takes_nothing() {
     run_only(&[Spring], async |f| {
         let reader = f.direct_client().await;
-        let subscribe = reader.subscribe(&f.queue).ack_on_take();
-        let mut backlog = listen(f, &reader, &f.queue, subscribe).await?;
+        let mut backlog = listen(f, &reader, &f.queue, reader.subscribe(&f.queue)).await?;
         publish(f, &f.queue).await?;
         for index in 0..COUNT {
             let received = number(&f.next(&mut backlog).await?);
@@ -73,10 +72,11 @@ fn ack_on_take_buffers_the_backlog_of_a_reader_that_takes_nothing() {
 
 #[test]
 #[ignore = "needs STOMP_SPRING"]
-fn auto_mode_loses_the_session_of_a_reader_that_takes_nothing() {
+fn small_capacity_loses_the_session_of_a_reader_that_takes_nothing() {
     run_only(&[Spring], async |f| {
         let reader = f.direct_client().await;
-        let mut backlog = listen(f, &reader, &f.queue, reader.subscribe(&f.queue)).await?;
+        let subscribe = reader.subscribe(&f.queue).capacity(64);
+        let mut backlog = listen(f, &reader, &f.queue, subscribe).await?;
         publish(f, &f.queue).await?;
         tokio::select! {
             () = wait_for_failure(&reader) => Ok(()),
