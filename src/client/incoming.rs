@@ -36,7 +36,7 @@ impl<I: Instant> Client<I> {
                     headers,
                     version,
                     &self.subscriptions,
-                    &self.leniency,
+                    self.leniency,
                     self.missing_ack,
                 ) {
                     Ok(meta) => meta,
