@@ -13,6 +13,9 @@ use core::time::Duration;
 /// that its broker relays: an oversized message ends the session before it can be acknowledged, so
 /// the queue redelivers it and ends the next consumer's session too.
 ///
+/// Limits reserve nothing: buffers grow as bytes arrive, and one that has held more than 128 KiB is
+/// freed once it is empty. "Worst case" in `SECURITY.md` has the heap that a session can reach.
+///
 /// ```
 /// use stomp_proto::Limits;
 /// let limits = Limits { max_body_len: 1 << 20, ..Limits::SERVER };
@@ -47,17 +50,25 @@ pub struct Limits {
     /// negotiated. Default: 64.
     pub max_idle_eols: usize,
     /// The number of received bytes that may wait for the application to poll. Beyond it, the
-    /// session asks its driver to stop reading. Default: 64 KiB.
+    /// session asks its driver to stop reading. An incomplete frame does not count, and one read can
+    /// exceed the limit. Default: 64 KiB.
     pub max_inbox_len: usize,
     /// The number of outgoing bytes that may wait to be written. Beyond it, requests and deliveries
-    /// are refused, and a server stops reading frames. Default: 16 MiB.
+    /// are refused, and a server stops reading frames. The frame that crosses the limit is accepted.
+    /// Default: 16 MiB.
     ///
     /// On a 32-bit target, values of 1 GiB or more are treated as one byte less than 1 GiB.
     pub max_outbox_len: usize,
-    /// The maximum number of subscriptions per session, including ended ones that still have
+    /// The maximum number of subscriptions per session. A server also counts ended ones that have
     /// unacknowledged messages. Default: 1,024.
+    ///
+    /// A client also remembers this many ended subscriptions, to acknowledge their messages in
+    /// flight, and this many unconfirmed UNSUBSCRIBE frames.
     pub max_subscriptions: usize,
-    /// The maximum number of unacknowledged messages per server session. Default: 65,536.
+    /// The maximum number of unacknowledged messages per server session, at which `deliver` returns
+    /// [`Full`](crate::RequestError::Full). Default: 65,536.
+    ///
+    /// With a generated id, each takes 80 bytes plus your value, in a table that doubles as it grows.
     pub max_unacknowledged: usize,
     /// The maximum number of open transactions per server session. Default: 16.
     pub max_transactions: usize,

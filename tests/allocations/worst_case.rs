@@ -1,4 +1,4 @@
-//! Drives a session to each of its limits, and compares its heap with "Worst case" in `docs/limits.md`.
+//! Drives a session to each of its limits, and compares its heap with "Worst case" in `SECURITY.md`.
 
 use core::time::Duration;
 
@@ -9,7 +9,7 @@ use stomp_proto::{Client, ClientConfig, Limits, Server, ServerConfig, Session};
 
 use super::counting::{held_by, retained};
 
-const PAGE: &str = include_str!("../../docs/limits.md");
+const PAGE: &str = include_str!("../../SECURITY.md");
 const KIB: usize = 1 << 10;
 const NOW: Duration = Duration::ZERO;
 
@@ -64,7 +64,7 @@ const CLIENT_PARTS: [Part<Client<Duration>>; 4] = [
         fill: fill_pending_receipts,
     },
     Part {
-        name: "the last RECEIPT and harmless ERROR",
+        name: "the last RECEIPT and non-fatal ERROR",
         bound: |limits| {
             2 * limits.max_head_len + limits.max_body_len + 24 * limits.max_headers + 64 * KIB
         },

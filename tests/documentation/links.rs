@@ -28,10 +28,10 @@ fn every_link_resolves() {
 
 #[test]
 fn link_to_a_missing_file_or_heading_is_dead() {
-    let page = "[a](limits.md#worst-case) [b](no.md) [c](#no) ![d](no.png) `f[0](x)`\n\n\
+    let page = "[a](../SECURITY.md#worst-case) [b](no.md) [c](#no) ![d](no.png) `f[0](x)`\n\n\
                 [e]: ../README.md#no\n\n```\nf[0](x)\n```\n\n\
                 [f](https://example.org) [g](crate::Client)";
-    let dead = dead_links(&root().join("docs/testing.md"), page);
+    let dead = dead_links(&root().join("docs/architecture.md"), page);
     assert_eq!(dead, ["#no", "../README.md#no", "no.md", "no.png"]);
 }
 

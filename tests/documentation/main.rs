@@ -15,7 +15,7 @@ fn rust_examples_in_the_manual_run_as_doc_tests() {
     let doc_tests = read("examples/programs/src/lib.rs");
     let docs = files(&root().join("docs"), "md").into_iter();
     let docs = docs.map(|path| format!("docs/{}", path.file_name().unwrap().to_string_lossy()));
-    for page in docs.chain(["README.md".into(), "src/README.md".into()]) {
+    for page in docs.chain(["README.md".into(), "SECURITY.md".into()]) {
         for event in Parser::new(&read(&page)) {
             let Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(language))) = event else {
                 continue;

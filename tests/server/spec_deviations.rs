@@ -1,4 +1,4 @@
-//! Fixed differences from the specification, as `docs/conformance.md` lists them.
+//! Fixed differences from the specification, as `src/guide/protocol.md` lists them.
 
 use crate::prelude::*;
 

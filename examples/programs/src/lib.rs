@@ -14,9 +14,5 @@ mod readme {}
 mod packaged_readme {}
 
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/dialects.md")]
-mod dialects {}
-
-#[cfg(doctest)]
-#[doc = include_str!("../../../docs/limits.md")]
-mod limits {}
+#[doc = include_str!("../../../SECURITY.md")]
+mod security {}
