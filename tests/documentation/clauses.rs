@@ -1,5 +1,5 @@
 //! Checks the references between `tests/data/clauses.tsv` and the tests, in both directions.
-//! `tests/data/README.md` documents the format.
+//! `tests/README.md` documents the format.
 
 use std::collections::HashMap;
 use std::path::Path;

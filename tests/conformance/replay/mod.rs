@@ -1,7 +1,7 @@
 //! Replays the captures with their recorded reads and times. A recorded client drives a `Server`, and a
 //! recorded broker drives a `Client`.
 //!
-//! `tests/captures/README.md` says where the captures are from.
+//! `tests/README.md` says where the captures are from.
 
 mod broker;
 mod client;

@@ -1,5 +1,5 @@
 //! Plays the transcripts of `tests/data/transcripts` against the client, the server and both, in every
-//! chunking. `tests/data/README.md` documents the format.
+//! chunking. `tests/README.md` documents the format.
 
 mod client;
 mod player;
