@@ -55,7 +55,7 @@ async fn start(options: &Options) -> Result<(), Box<dyn Error>> {
     #[cfg(unix)]
     raise_file_limit(options.open_files());
     #[cfg(feature = "amqp")]
-    if let Some(amqp) = options.rabbitmq.backend()? {
+    if let Some(amqp) = options.rabbitmq.backend(options.allow_anonymous)? {
         let amqp = amqp.request_timeout(options.request_timeout());
         #[cfg(all(feature = "jemalloc", target_os = "linux"))]
         let amqp = amqp.on_thread_start(allocator::disable_thread_cache);
@@ -69,8 +69,9 @@ async fn start(options: &Options) -> Result<(), Box<dyn Error>> {
 fn memory(options: &Options, users: Option<Users>) -> Memory {
     let memory = Memory::new(options.memory());
     let Some(users) = users else {
-        warn!("no --user and no --users: any login is accepted");
-        return memory;
+        let from = if options.allow_anonymous { "any address" } else { "loopback" };
+        warn!("no --user and no --users: any login is accepted from {from}");
+        return memory.allow_anonymous(options.allow_anonymous);
     };
     info!("only the users of --user and --users may log in");
     memory.users(users)
@@ -88,9 +89,9 @@ async fn serve(
     broker = broker
         .max_transaction_frames(options.max_transaction_frames)
         .map_err(|error| format!("--max-transaction-frames: {error}"))?;
-    if let Some(idle) = options.tcp_keepalive() {
-        broker = broker.tcp_keepalive(idle).map_err(|error| format!("--tcp-keepalive: {error}"))?;
-    }
+    broker = broker
+        .tcp_keepalive(options.tcp_keepalive())
+        .map_err(|error| format!("--tcp-keepalive: {error}"))?;
     if let Some(tls) = &tls {
         for address in options.tls_addresses() {
             broker = broker.listen_tls(&address, tls).await?;

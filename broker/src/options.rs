@@ -49,8 +49,8 @@ pub(crate) struct Options {
     /// Maximum size of a message's body. Each connection can hold one message beyond --memory
     #[arg(long, value_name = "BYTES", default_value = "16777216")]
     pub(crate) max_message_size: NonZeroUsize,
-    /// Maximum number of different /queue names that one session can use, whether or not the queues
-    /// exist
+    /// Number of /queue names that one session remembers having declared. It declares an older one
+    /// again at its next use
     #[arg(long, value_name = "NUMBER", default_value = "1024")]
     pub(crate) max_session_queues: NonZeroUsize,
     /// Maximum number of SEND, ACK and NACK frames in one transaction, at least 1024
@@ -64,12 +64,12 @@ pub(crate) struct Options {
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     request_timeout: NonZeroU32,
     /// Send TCP keepalive probes after this idle time, to detect a vanished client that has no
-    /// heart-beats [default: no probes]
+    /// heart-beats. 0 sends none
     ///
     /// With Linux's defaults, detection takes 90 s more, or about 16 minutes if the broker writes to
     /// the client meanwhile. A device that sleeps through the probes loses its session.
-    #[arg(long, value_name = "SECONDS")]
-    tcp_keepalive: Option<NonZeroU32>,
+    #[arg(long, value_name = "SECONDS", default_value = "60")]
+    tcp_keepalive: u32,
     /// Which deviations from STOMP are accepted
     #[arg(long, value_enum, default_value_t)]
     dialect: DialectName,
@@ -89,8 +89,12 @@ pub(crate) struct Options {
     /// Refuse a WebSocket that offers none of the subprotocols v10.stomp, v11.stomp and v12.stomp
     #[arg(long, help_heading = "WebSocket")]
     require_subprotocol: bool,
+    /// In memory: accept any login from other machines too. With --amqp: accept a client without a
+    /// login, as the user of the URI; if that is guest, --allow-remote-guest applies too
+    #[arg(long, conflicts_with_all = ["user", "users"])]
+    pub(crate) allow_anonymous: bool,
     /// Let this user log in. Can be repeated. The process list shows the passcode, so prefer
-    /// --users [default without --users: any login is accepted]
+    /// --users [default without --users: any login is accepted, from loopback only]
     #[arg(long, value_name = "NAME:PASSCODE", help_heading = "Queues in memory")]
     user: Vec<String>,
     /// Read users from a file: one NAME:PASSCODE on each line. Comment lines begin with #
@@ -108,8 +112,8 @@ pub(crate) struct Options {
     /// active consumers and short queues [default: 1024]
     #[arg(long, value_name = "MIB", help_heading = "Queues in memory")]
     memory: Option<usize>,
-    /// Maximum size of one queue, in MiB. Senders wait for a full queue; a slow topic subscriber loses
-    /// its oldest messages instead
+    /// Maximum size of one queue, in MiB. Senders wait for a full queue; a slow topic subscriber gets
+    /// an ERROR instead
     #[arg(long, value_name = "MIB", default_value = "64", help_heading = "Queues in memory")]
     max_queue_size: NonZeroUsize,
     /// Maximum number of shared queues, and separately of topic subscriptions and reply queues
@@ -160,11 +164,11 @@ impl Options {
         Config { dialect, scheme, selectors, subprotocol, max_connections, ..Config::default() }
     }
 
-    pub(crate) fn tcp_keepalive(&self) -> Option<Duration> {
-        self.tcp_keepalive.map(|seconds| Duration::from_secs(seconds.get().into()))
+    pub(crate) fn tcp_keepalive(&self) -> Duration {
+        Duration::from_secs(self.tcp_keepalive.into())
     }
 
-    /// Returns the users of the in-memory backend, or `None` to accept any login.
+    /// Returns the users of the in-memory backend, or `None` if no option names any.
     ///
     /// Errors never quote the input, because it may contain a passcode.
     pub(crate) fn users(&self) -> Result<Option<Users>, String> {

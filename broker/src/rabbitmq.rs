@@ -27,10 +27,6 @@ pub(crate) struct RabbitMq {
     /// Verify RabbitMQ's certificate with the CAs in this PEM file [default: the system's roots]
     #[arg(long, value_name = "FILE", requires = "uri")]
     amqp_ca: Option<PathBuf>,
-    /// Accept a client without a login, as the user of the URI. If that is guest,
-    /// --allow-remote-guest applies too
-    #[arg(long, requires = "uri")]
-    allow_anonymous: bool,
     /// Let the user guest log in from other machines [default: from loopback only]
     #[arg(long, requires = "uri")]
     allow_remote_guest: bool,
@@ -63,7 +59,7 @@ impl RabbitMq {
     }
 
     /// Creates the backend if a URI is given, and logs who may log in.
-    pub(crate) fn backend(&self) -> Result<Option<Amqp>, String> {
+    pub(crate) fn backend(&self, allow_anonymous: bool) -> Result<Option<Amqp>, String> {
         let mut amqp = match (&self.amqp_file, &self.amqp) {
             (Some(path), _) => from_file(path)?,
             (None, Some(uri)) => Amqp::new(uri)?,
@@ -84,11 +80,11 @@ impl RabbitMq {
             } else {
                 HostHeader::VirtualHost
             })
-            .allow_anonymous(self.allow_anonymous)
+            .allow_anonymous(allow_anonymous)
             .allow_remote_guest(self.allow_remote_guest)
             .consumer_timeout(Duration::from_secs(self.consumer_timeout.get().into()));
         info!("logins are checked by RabbitMQ");
-        if self.allow_anonymous {
+        if allow_anonymous {
             warn!("a client without login is accepted, as the user of the URI");
         } else {
             info!("a client without login is refused; --allow-anonymous allows it");

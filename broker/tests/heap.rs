@@ -149,7 +149,8 @@ fn memory() -> Memory {
 }
 
 fn rabbitmq() -> Amqp {
-    let amqp = Amqp::new(&std::env::var("STOMP_BROKER_AMQP").unwrap()).unwrap();
+    let amqp =
+        Amqp::new(&std::env::var("STOMP_BROKER_AMQP").unwrap()).unwrap().allow_anonymous(true);
     // An unoptimised build on a busy machine can exceed the default timeout.
     amqp.request_timeout(Duration::from_secs(600))
 }

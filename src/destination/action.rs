@@ -63,7 +63,8 @@ pub enum Action<'a> {
         /// The consumer's optional arguments, such as `x-stream-offset`.
         arguments: Arguments,
     },
-    /// Publish the body of the SEND. `mandatory` is not set: a message that reaches no queue is dropped.
+    /// Publish the body of the SEND. RabbitMQ's plugin does not set `mandatory`, so it drops a message that
+    /// reaches no queue.
     Publish {
         /// The name of the exchange, or an empty string for the default exchange. The planner does
         /// not check that it exists.

@@ -23,8 +23,8 @@ pub struct PlannerConfig {
     /// The virtual host's default queue type, which [`Scheme::Current`] assumes when a frame has no
     /// `x-queue-type`. Default: [`QueueType::Classic`].
     pub queue_type: QueueType,
-    /// The maximum number of `/queue` destinations that one session may declare in
-    /// [`Scheme::Current`]. These queues can outlive the session. Default: 1,024.
+    /// The number of declared `/queue` destinations that a session remembers in [`Scheme::Current`].
+    /// Beyond that it forgets the oldest, and declares it again at its next use. Default: 1,024.
     pub max_queues: usize,
     /// The maximum number of active subscriptions per session. Default: 1,024.
     pub max_subscriptions: usize,
@@ -48,7 +48,8 @@ pub enum Scheme {
     ///
     /// Queues are reached through the default exchange, an `/exchange` or `/topic` subscription is
     /// bound after its consumer starts, and headers set queue flags and arguments. Unlike in
-    /// RabbitMQ, `persistent:false` on a SEND describes only the message, and not its queue.
+    /// RabbitMQ, `persistent:false` on a SEND describes only the message, and not its queue, and a
+    /// `/topic` subscription with `x-queue-name` and `auto-delete:false` keeps its queue.
     #[default]
     Current,
 }

@@ -56,7 +56,7 @@ pub(super) fn subscribe(
     let lifetime = declaration.as_ref().map(Declaration::lifetime);
     let named = if kind == Kind::Queue { lifetime } else { None };
     let must_declare = match named {
-        Some(lifetime) => planner.has_to_declare(key, lifetime)?,
+        Some(lifetime) => planner.has_to_declare(key, lifetime),
         None => true,
     };
 
@@ -86,7 +86,7 @@ pub(super) fn subscribe(
             plan.push(declaration.declare(queue.clone()));
         }
         if let Some(lifetime) = named {
-            planner.declared.insert(queue.clone(), lifetime);
+            planner.declared.insert(queue.clone(), lifetime, planner.config.max_queues);
         }
     }
     plan.extend(prefetch_count.map(|prefetch_count| Action::Qos { prefetch_count }));
@@ -113,7 +113,7 @@ pub(super) fn send<'a>(
     let declaration = match destination.kind() {
         Kind::Queue => {
             let declaration = Declaration::read(headers, Purpose::Send, planner.config.queue_type)?;
-            planner.has_to_declare(key, declaration.lifetime())?.then_some(declaration)
+            planner.has_to_declare(key, declaration.lifetime()).then_some(declaration)
         }
         Kind::Exchange | Kind::Topic | Kind::AmqQueue | Kind::ReplyQueue => None,
         Kind::TempQueue => {
@@ -131,7 +131,7 @@ pub(super) fn send<'a>(
     let key = SharedStr::new(key);
     let mut plan = Vec::new();
     if let Some(declaration) = declaration {
-        planner.declared.insert(key.clone(), declaration.lifetime());
+        planner.declared.insert(key.clone(), declaration.lifetime(), planner.config.max_queues);
         plan.push(declaration.declare(key.clone()));
     }
     match temp_queue {

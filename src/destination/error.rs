@@ -96,8 +96,6 @@ pub enum PlanError {
 /// Identifies the [`PlannerConfig`](super::PlannerConfig) limit that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlannerLimit {
-    /// The limit on declared queues, [`max_queues`](super::PlannerConfig::max_queues).
-    Queues,
     /// The limit on active subscriptions,
     /// [`max_subscriptions`](super::PlannerConfig::max_subscriptions).
     Subscriptions,
@@ -243,7 +241,6 @@ impl fmt::Display for PlanError {
             }
             Self::LimitExceeded { kind, max } => {
                 let setting = match kind {
-                    PlannerLimit::Queues => "max_queues",
                     PlannerLimit::Subscriptions => "max_subscriptions",
                     PlannerLimit::TempQueues => "max_temp_queues",
                 };
@@ -258,7 +255,6 @@ impl core::error::Error for PlanError {}
 impl fmt::Display for PlannerLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            Self::Queues => "queues of a session",
             Self::Subscriptions => "subscriptions",
             Self::TempQueues => "temporary queues",
         })

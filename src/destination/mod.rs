@@ -38,6 +38,7 @@
 mod action;
 mod config;
 mod current;
+mod declared;
 mod error;
 mod grammar;
 pub mod name;

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use super::action::{Action, ConsumerTag, TEMP_QUEUE_ID};
 use super::config::{PlannerConfig, Scheme};
+use super::declared::Declared;
 use super::error::{PlanError, PlannerLimit};
 use super::grammar::Kind;
 use super::queue::Lifetime;
@@ -40,8 +41,7 @@ use crate::frame::{AckMode, Command, Headers, SharedStr};
 #[derive(Clone, Debug)]
 pub struct Planner {
     pub(super) config: PlannerConfig,
-    /// The queues declared for `/queue` destinations.
-    pub(super) declared: BTreeMap<SharedStr, Lifetime>,
+    pub(super) declared: Declared,
     pub(super) subscriptions: BTreeMap<ConsumerTag, Subscription>,
     /// Maps the client's name for each temporary queue to its broker-side name.
     pub(super) temp_queues: BTreeMap<SharedStr, SharedStr>,
@@ -53,7 +53,7 @@ impl Planner {
     pub fn new(config: PlannerConfig) -> Self {
         Self {
             config,
-            declared: BTreeMap::new(),
+            declared: Declared::default(),
             subscriptions: BTreeMap::new(),
             temp_queues: BTreeMap::new(),
         }
@@ -151,7 +151,7 @@ impl Planner {
         // An auto-delete queue disappears with its last consumer, so the next frame must redeclare
         // it.
         let queue = &*subscription.queue;
-        let is_auto_delete = self.declared.get(queue) == Some(&Lifetime::UntilLastConsumer);
+        let is_auto_delete = self.declared.get(queue) == Some(Lifetime::UntilLastConsumer);
         if is_auto_delete && !self.has_consumer(queue) {
             self.declared.remove(queue);
         }
@@ -205,13 +205,10 @@ impl Planner {
     /// An auto-delete or expiring queue may disappear whenever this session is not consuming from
     /// it. Each frame that requests such a queue therefore redeclares it, which is harmless if it
     /// still exists.
-    pub(super) fn has_to_declare(&self, queue: &str, asked: Lifetime) -> Result<bool, PlanError> {
-        let Some(lifetime) = self.declared.get(queue) else {
-            check_capacity(self.declared.len(), self.config.max_queues, PlannerLimit::Queues)?;
-            return Ok(true);
-        };
-        let may_be_deleted = *lifetime != Lifetime::Lasting && !self.has_consumer(queue);
-        Ok(may_be_deleted && asked != Lifetime::Lasting)
+    pub(super) fn has_to_declare(&self, queue: &str, asked: Lifetime) -> bool {
+        let Some(lifetime) = self.declared.get(queue) else { return true };
+        let may_be_deleted = lifetime != Lifetime::Lasting && !self.has_consumer(queue);
+        may_be_deleted && asked != Lifetime::Lasting
     }
 
     fn has_consumer(&self, queue: &str) -> bool {

@@ -1,9 +1,9 @@
 //! The bridge's ERROR frames. They use RabbitMQ's wording where that names the problem.
 
-use stomp_proto::destination::{DestinationError, Kind, PlanError, PlannerLimit};
+use stomp_proto::destination::{DestinationError, Kind, PlanError};
 use stomp_proto::frame::name;
 use stomp_proto::server::ErrorResponse;
-use tracing::{info, warn};
+use tracing::info;
 
 use crate::backend::{Cause, Failure};
 
@@ -13,9 +13,6 @@ const MAX_REASON_LEN: usize = 512;
 /// Logs why the planner refused a request, and returns its ERROR. Some clients do not show an ERROR.
 pub(super) fn refuse(session: &str, error: &PlanError) -> Failure {
     info!(session, reason = %log_line(&error.to_string()), "request refused");
-    if matches!(error, PlanError::LimitExceeded { kind: PlannerLimit::Queues, .. }) {
-        warn!(session, "a session has used too many /queue names; see --max-session-queues");
-    }
     failure(error)
 }
 
@@ -62,12 +59,24 @@ fn response(error: &PlanError) -> ErrorResponse {
             Some((_, subscription)) => response.header(name::SUBSCRIPTION, subscription),
             None => response,
         },
-        PlanError::LimitExceeded { kind: PlannerLimit::Queues, .. } => response.explanation(
-            error.body()
-                + "each /queue name counts until the session ends (--max-session-queues)\n",
-        ),
         _ => response,
     }
+}
+
+/// Ends the session of a slow subscriber. `error` is the cancellation of its subscription.
+pub(super) fn overflowed(error: &PlanError) -> Failure {
+    let explanation = error.body()
+        + "The subscriber was too slow, so later messages were dropped (--max-queue-size, --memory).\n";
+    Failure::new(Cause::Refused, response(error).explanation(explanation))
+}
+
+/// Refuses the filter of a headers exchange. Queues are bound without arguments, so every message
+/// would match.
+pub(super) fn no_header_filters() -> Failure {
+    let response = ErrorResponse::new("x-match is not supported").explanation(
+        "the broker cannot filter by headers; without 'x-match' it delivers every message\n",
+    );
+    Failure::new(Cause::Refused, response)
 }
 
 pub(super) fn no_selectors() -> Failure {

@@ -16,7 +16,9 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 use tracing::{info, warn};
 
-use super::refusals::{no_browsing, no_selectors, refuse, timed_out_while_waiting};
+use super::refusals::{
+    no_browsing, no_header_filters, no_selectors, refuse, timed_out_while_waiting,
+};
 use super::{Bridge, Server, Stage};
 use crate::backend::{
     Cause, Channel, Departure, Failure, Job, Login, Outcome, Outgoing, Request, Submitted,
@@ -164,6 +166,10 @@ impl<C: Channel> Bridge<C> {
         }
         if headers.get("browser").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             self.fail(server, responder, no_browsing());
+            return;
+        }
+        if has_header_filter(headers) {
+            self.fail(server, responder, no_header_filters());
             return;
         }
         let id = match self.missing_id {
@@ -390,6 +396,12 @@ fn has_too_many_transaction_frames(reason: &CloseReason) -> bool {
 /// Whether a SUBSCRIBE has a non-empty selector.
 fn has_selector(headers: Headers<'_>) -> bool {
     headers.get(name::SELECTOR).is_some_and(|selector| !selector.is_empty())
+}
+
+/// Whether a SUBSCRIBE asks an exchange to filter by headers.
+fn has_header_filter(headers: Headers<'_>) -> bool {
+    headers.get("x-match").is_some()
+        && headers.get(name::DESTINATION).is_some_and(|to| to.starts_with("/exchange/"))
 }
 
 /// Returns the outcome of a NACK: requeue, unless it has `requeue:false`.

@@ -75,10 +75,9 @@ fn code_of_fault(error: &ProtocolError) -> CloseCode {
 
 fn code_of(cause: Cause) -> CloseCode {
     match cause {
-        Cause::AccessDenied | Cause::LimitExceeded | Cause::Refused | Cause::TimedOut => {
-            CloseCode::Policy
-        }
-        Cause::Internal => CloseCode::Error,
+        // Web pages stop reconnecting at 1008, so it is only for what a reconnect cannot repair.
+        Cause::AccessDenied | Cause::LimitExceeded => CloseCode::Policy,
+        Cause::Refused | Cause::TimedOut | Cause::Internal => CloseCode::Error,
         Cause::NoCapacity => CloseCode::Again,
         Cause::ShuttingDown => CloseCode::Away,
     }
@@ -166,8 +165,8 @@ mod tests {
         }
         for (reason, expected) in [
             (CloseReason::Disconnected, 1000),
-            (CloseReason::TimedOut, 1008),
-            (CloseReason::PeerSilent, 1008),
+            (CloseReason::TimedOut, 1011),
+            (CloseReason::PeerSilent, 1011),
         ] {
             assert_eq!(code(&reason), expected, "{reason}");
         }
@@ -175,8 +174,8 @@ mod tests {
             (Cause::ShuttingDown, 1001),
             (Cause::AccessDenied, 1008),
             (Cause::LimitExceeded, 1008),
-            (Cause::Refused, 1008),
-            (Cause::TimedOut, 1008),
+            (Cause::Refused, 1011),
+            (Cause::TimedOut, 1011),
             (Cause::Internal, 1011),
             (Cause::NoCapacity, 1013),
         ] {

@@ -15,6 +15,8 @@ pub(crate) struct Keepalive {
 }
 
 impl Keepalive {
+    pub(crate) const DEFAULT: Self = Self { idle: Duration::from_secs(60) };
+
     /// Tries `idle` on an unconnected socket, because each system has its own limit.
     pub(crate) fn new(idle: Duration) -> io::Result<Self> {
         let refuse = |reason: &str| {

@@ -23,7 +23,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "ws-silent-after-handshake",
         action: "opens 100 WebSockets, and sends a ping but no CONNECT on each",
-        expected: "ERROR connect timeout, closed with 1008",
+        expected: "ERROR connect timeout, closed with 1011",
         logged: "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
         ceiling_mib: 32,
         wait_secs: 10,

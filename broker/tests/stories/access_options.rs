@@ -91,11 +91,16 @@ async fn user_file_admits_exactly_its_users_in_every_ordinary_form() {
 
 #[tokio::test]
 async fn warns_that_any_login_is_accepted_without_users() {
-    let program = spawn_broker(&["--tcp", "127.0.0.1:0"]);
-    let config = ClientConfig::new("h").login("anybody").passcode("anything");
-    assert!(Peer::try_connect(program.address("tcp"), config).await.is_some());
-    let log = program.terminate();
-    assert!(log.contains("WARN") && log.contains(NO_USERS_WARNING), "{log}");
+    for (options, from) in [(&[][..], "loopback"), (&["--allow-anonymous"], "any address")] {
+        let program = spawn_broker(&[&["--tcp", "127.0.0.1:0"], options].concat());
+        let config = ClientConfig::new("h").login("anybody").passcode("anything");
+        assert!(Peer::try_connect(program.address("tcp"), config).await.is_some());
+        let log = program.terminate();
+        assert!(
+            log.contains("WARN") && log.contains(&format!("{NO_USERS_WARNING} from {from}")),
+            "{log}"
+        );
+    }
 }
 
 #[tokio::test]

@@ -371,7 +371,8 @@ async fn session_ends_when_the_connection_to_rabbitmq_is_lost() {
         let mut server = TcpStream::connect(address).await.unwrap();
         let _ = copy_bidirectional(&mut client, &mut server).await;
     });
-    let backend = Amqp::new(&format!("{credentials}@{proxy_address}/{vhost}")).unwrap();
+    let backend =
+        Amqp::new(&format!("{credentials}@{proxy_address}/{vhost}")).unwrap().allow_anonymous(true);
     let broker = start_with_backend(Config::default(), backend).await;
     let mut peer = broker.client().await;
     peer.subscribe(SubscribeRequest::new("/queue/a")).await;

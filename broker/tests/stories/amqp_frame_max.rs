@@ -11,7 +11,8 @@ use crate::support::{TestBroker, delete_queues, header, start_with_backend, with
 
 pub(crate) async fn start_with_frame_max(frame_max: u32) -> TestBroker {
     within(delete_queues(&uri())).await;
-    let amqp = Amqp::new(&format!("{}?frame_max={frame_max}", uri())).unwrap();
+    let amqp =
+        Amqp::new(&format!("{}?frame_max={frame_max}", uri())).unwrap().allow_anonymous(true);
     start_with_backend(Config::default(), amqp.host_header(HostHeader::Ignored)).await
 }
 
@@ -39,7 +40,7 @@ async fn request_above_frame_max_loses_no_earlier_send() {
     let send = format!("SEND\ndestination:/queue/a\nreceipt:earlier\n\n{}\0", "x".repeat(3000));
     // The longest values that fit into a content header, `queue.declare` and `basic.consume`.
     for (start, longest) in [
-        ("SEND\ndestination:/queue/a\nh", 8145),
+        ("SEND\ndestination:/queue/a\nh", 8144),
         ("SUBSCRIBE\nid:0\ndestination:/queue/b\nx-dead-letter-exchange", 8143),
         ("SUBSCRIBE\nid:0\ndestination:/queue/c\nx-stream-filter", 8143),
     ] {

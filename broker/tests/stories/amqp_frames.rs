@@ -40,7 +40,10 @@ async fn start_with_proxy(
         }
         payload
     });
-    (start_with_backend(Config::default(), Amqp::new(&uri).unwrap()).await, proxy)
+    (
+        start_with_backend(Config::default(), Amqp::new(&uri).unwrap().allow_anonymous(true)).await,
+        proxy,
+    )
 }
 
 #[tokio::test]

@@ -26,7 +26,7 @@ fn uri_of(virtual_host: &str) -> String {
 /// Starts a broker that honours the `host` header, after deleting the queues of earlier tests.
 async fn start() -> TestBroker {
     within(delete_queues(&uri())).await;
-    start_with_backend(Config::default(), Amqp::new(&uri()).unwrap()).await
+    start_with_backend(Config::default(), Amqp::new(&uri()).unwrap().allow_anonymous(true)).await
 }
 
 async fn client(broker: &TestBroker, host: &str) -> Peer {
@@ -61,7 +61,8 @@ async fn host_header_chooses_the_virtual_host() {
 async fn missing_or_slash_host_selects_the_virtual_host_of_the_uri() {
     let uri = uri_of(ALLOWED_ENCODED);
     within(delete_queues(&uri)).await;
-    let broker = start_with_backend(Config::default(), Amqp::new(&uri).unwrap()).await;
+    let broker =
+        start_with_backend(Config::default(), Amqp::new(&uri).unwrap().allow_anonymous(true)).await;
     let mut slash = client(&broker, "/").await;
     let mut named = client(&broker, ALLOWED).await;
     slash.send("/queue/a", "slash").await;
@@ -105,7 +106,7 @@ async fn host_that_is_missing_or_forbidden_is_refused() {
 #[ignore = "needs RabbitMQ"]
 async fn ignored_host_is_the_virtual_host_of_the_uri() {
     let plain = start().await;
-    let amqp = Amqp::new(&uri()).unwrap();
+    let amqp = Amqp::new(&uri()).unwrap().allow_anonymous(true);
     let broker = start_with_backend(Config::default(), amqp.host_header(HostHeader::Ignored)).await;
     let mut peer = client(&broker, "localhost").await;
     peer.send("/queue/a", "y").await;

@@ -12,7 +12,11 @@ use crate::support::{Peer, TestBroker, login_error, start_with_backend, within};
 
 async fn start_with(limits: AmqpLimits) -> TestBroker {
     let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
-    start_with_backend(Config::default(), Amqp::new(&uri).unwrap().limits(limits)).await
+    start_with_backend(
+        Config::default(),
+        Amqp::new(&uri).unwrap().allow_anonymous(true).limits(limits),
+    )
+    .await
 }
 
 #[tokio::test]

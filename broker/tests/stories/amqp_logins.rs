@@ -21,7 +21,10 @@ async fn guest_is_limited_to_loopback_by_default() {
         ("192.0.2.1:1", other, false, true),
         ("192.0.2.1:1", guest, true, true),
     ] {
-        let amqp = Amqp::new(&uri()).unwrap().allow_remote_guest(allows_remote_guest);
+        let amqp = Amqp::new(&uri())
+            .unwrap()
+            .allow_anonymous(true)
+            .allow_remote_guest(allows_remote_guest);
         let mut channel = amqp.open(peer.parse().unwrap(), "session");
         let login =
             login.map(|(name, passcode)| Login { name: name.into(), passcode: passcode.into() });
@@ -61,7 +64,9 @@ async fn reply_queues_need_the_same_permissions_as_with_the_stomp_plugin() {
 #[ignore = "needs RabbitMQ"]
 async fn auth_mechanism_of_the_uri_never_skips_the_check_of_a_login() {
     let logs_in = async |mechanism: &str, login: Option<(&str, &str)>| {
-        let amqp = Amqp::new(&format!("{}?auth_mechanism={mechanism}", uri())).unwrap();
+        let amqp = Amqp::new(&format!("{}?auth_mechanism={mechanism}", uri()))
+            .unwrap()
+            .allow_anonymous(true);
         let mut channel = amqp.open(([127, 0, 0, 1], 1).into(), "session");
         let login =
             login.map(|(name, passcode)| Login { name: name.into(), passcode: passcode.into() });

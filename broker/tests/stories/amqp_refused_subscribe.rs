@@ -150,7 +150,11 @@ async fn failed_send_is_not_attributed_to_a_later_subscribe() {
 async fn connection_lost_during_a_subscribe_is_an_outage() {
     for later in ["", SEND_TO_B] {
         let proxy = Proxy::start().await;
-        let broker = start_with_backend(Config::default(), Amqp::new(&proxy.uri).unwrap()).await;
+        let broker = start_with_backend(
+            Config::default(),
+            Amqp::new(&proxy.uri).unwrap().allow_anonymous(true),
+        )
+        .await;
         let mut wire = broker.wire().await;
         wire.send("CONNECT\naccept-version:1.2\nhost:/\n\n\0").await;
         assert_eq!(commands(&[wire.receive().await]), ["CONNECTED"]);

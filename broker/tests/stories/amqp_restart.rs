@@ -27,7 +27,7 @@ async fn restart_rabbitmq() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn restart_keeps_persistent_and_original_scheme_messages() {
+async fn restart_keeps_messages_unless_they_decline_persistence() {
     let current = start().await;
     let broker = support::start_with_scheme(Scheme::Original).await;
     let mut peer = broker.client().await;
@@ -37,7 +37,8 @@ async fn restart_keeps_persistent_and_original_scheme_messages() {
     peer.unsubscribe(UnsubscribeRequest::new(subscription)).await;
     let mut other = current.client().await;
     other.request(SendRequest::new("/queue/c").header("persistent", "true").body("kept")).await;
-    other.send("/queue/c", "lost").await;
+    other.request(SendRequest::new("/queue/c").header("persistent", "false").body("lost")).await;
+    other.send("/queue/c", "plain").await;
     restart_rabbitmq().await;
     for mut peer in [peer, other] {
         // RabbitMQ announces its shutdown, but the broker may see the connection end first.
@@ -47,7 +48,7 @@ async fn restart_keeps_persistent_and_original_scheme_messages() {
 
     let mut other = current.client().await;
     other.subscribe(SubscribeRequest::new("/queue/c")).await;
-    assert_eq!(other.bodies(1).await, ["kept"]);
+    assert_eq!(other.bodies(2).await, ["kept", "plain"]);
     other.expect_silence().await;
 
     let mut peer = broker.client().await;

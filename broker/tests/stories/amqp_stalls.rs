@@ -22,7 +22,9 @@ pub(crate) async fn start_with(configure: impl FnOnce(Amqp) -> Amqp) -> TestBrok
     delete_queues(&uri()).await;
     start_with_backend(
         Config::default(),
-        configure(Amqp::new(&uri()).unwrap().host_header(HostHeader::Ignored)),
+        configure(
+            Amqp::new(&uri()).unwrap().allow_anonymous(true).host_header(HostHeader::Ignored),
+        ),
     )
     .await
 }

@@ -161,16 +161,16 @@ async fn oversized_input_closes_with_1009() {
 }
 
 #[tokio::test]
-async fn refused_request_closes_with_1008() {
+async fn refused_request_closes_with_1008_only_at_a_limit() {
     let broker = start().await;
     let begins = (0..17).map(|number| format!("BEGIN\ntransaction:{number}\n\n\0"));
     let begins = begins.collect::<Vec<_>>().concat();
-    for (text, error) in [
-        ("SEND\ndestination:/nowhere/a\n\n\0", "ERROR Unknown destination"),
-        (&*begins, "ERROR more than 16 open transactions"),
+    for (text, error, code) in [
+        ("SEND\ndestination:/nowhere/a\n\n\0", "ERROR Unknown destination", "1011"),
+        (&*begins, "ERROR more than 16 open transactions", "1008"),
     ] {
         let seen = responses_to(&broker, &frame(FIN | TEXT, text.as_bytes())).await;
-        assert_eq!(seen, [error, "1008"], "{text}");
+        assert_eq!(seen, [error, code], "{text}");
     }
 }
 
@@ -186,13 +186,13 @@ async fn refused_login_closes_with_1008() {
 }
 
 #[tokio::test]
-async fn heart_beat_timeout_closes_with_1008() {
+async fn heart_beat_timeout_closes_with_1011() {
     let config =
         Config { heart_beat: HeartBeat { outgoing: 0, incoming: 200 }, ..Config::default() };
     let broker = start_in_memory(config, MemoryLimits::default()).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send("CONNECT\naccept-version:1.2\nhost:h\nheart-beat:200,0\n\n\0").await;
-    assert_eq!(read_to_end(&mut socket).await, ["CONNECTED", "ERROR heart-beat timeout", "1008"]);
+    assert_eq!(read_to_end(&mut socket).await, ["CONNECTED", "ERROR heart-beat timeout", "1011"]);
 }
 
 #[tokio::test]
@@ -217,7 +217,7 @@ async fn shutdown_closes_with_1001() {
 
 #[tokio::test]
 async fn unreachable_rabbitmq_closes_with_1011() {
-    let amqp = Amqp::new("amqp://guest:guest@127.0.0.1:1/%2f").unwrap();
+    let amqp = Amqp::new("amqp://guest:guest@127.0.0.1:1/%2f").unwrap().allow_anonymous(true);
     let broker = start_with_backend(Config::default(), amqp).await;
     let mut socket = Socket::open(broker.ws, &[]).await;
     socket.send(CONNECT).await;
@@ -238,14 +238,14 @@ async fn connection_closed_by_an_operator_closes_with_1011() {
 
 /// With `STOMP_BROKER_AMQP`, the refusal is RabbitMQ's.
 #[tokio::test]
-async fn missing_exchange_closes_with_1008() {
+async fn missing_exchange_closes_with_1011() {
     let broker = start().await;
     let send = frame(FIN | TEXT, b"SEND\ndestination:/exchange/missing/key\nreceipt:r\n\n\0");
-    assert_eq!(responses_to(&broker, &send).await, ["ERROR not_found", "1008"]);
+    assert_eq!(responses_to(&broker, &send).await, ["ERROR not_found", "1011"]);
 }
 
 #[tokio::test]
-async fn cancelled_subscription_closes_with_1008() {
+async fn cancelled_subscription_closes_with_1011() {
     let broker = start().await;
     let headers = "id:mine\ndestination:/topic/a\ndurable:true\nauto-delete:false\nreceipt:r";
     let subscribe = format!("SUBSCRIBE\n{headers}\n\n\0");
@@ -256,7 +256,18 @@ async fn cancelled_subscription_closes_with_1008() {
     }
     // This deletes the queue that the reader is still consuming.
     other.send(format!("UNSUBSCRIBE\n{headers}\n\n\0")).await;
-    assert_eq!(read_to_end(&mut reader).await, ["ERROR Server cancelled subscription", "1008"]);
+    assert_eq!(read_to_end(&mut reader).await, ["ERROR Server cancelled subscription", "1011"]);
+}
+
+/// The owner can be the page's own previous connection, which has not timed out yet.
+#[tokio::test]
+async fn locked_queue_closes_with_1011() {
+    let broker = start().await;
+    let mut owner = broker.client().await;
+    owner.subscribe(SubscribeRequest::new("/queue/a").header("exclusive", "true")).await;
+    let subscribe =
+        frame(FIN | TEXT, b"SUBSCRIBE\nid:0\ndestination:/queue/a\nexclusive:true\n\n\0");
+    assert_eq!(responses_to(&broker, &subscribe).await, ["ERROR resource_locked", "1011"]);
 }
 
 #[tokio::test]
@@ -348,7 +359,7 @@ async fn close_frame_includes_a_reason() {
 /// Frames that end a session, each with the broker's last frame and close code.
 const LAST_REQUESTS: [(&str, &str, &str); 2] = [
     ("DISCONNECT\nreceipt:r\n\n\0", "RECEIPT", "1000"),
-    ("SEND\ndestination:/nowhere/a\n\n\0", "ERROR", "1008"),
+    ("SEND\ndestination:/nowhere/a\n\n\0", "ERROR", "1011"),
 ];
 
 #[tokio::test]

@@ -5,6 +5,7 @@
 
 use core::cell::{Cell, RefCell};
 use core::fmt::Write;
+use core::future::pending;
 use core::panic::AssertUnwindSafe;
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -106,13 +107,7 @@ async fn run_seed(seed: u64, is_in_memory: bool) -> thread::Result<()> {
         return result;
     }
     if is_in_memory {
-        let page = get(&broker, "/queues").await;
-        let dropping = page["queues"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .filter(|queue| queue["dropped"].as_u64() > Some(0));
-        assert_ne!(dropping.count(), 0, "seed {seed} reached no limit: {page}");
+        assert_ne!(get(&broker, "/health").await["dropped"], 0, "seed {seed} reached no limit");
     }
     broker.shut_down();
     Ok(())
@@ -445,7 +440,10 @@ async fn subscriber_that_acknowledges_slowly_does_not_slow_down_its_topic() {
     let mut sender = connect(&broker).await;
     let acknowledge_slowly = async {
         for _ in 0..100 {
-            receive(&mut slow).await;
+            let frame = slow.receive().await;
+            // Once its queue has overflowed, it reaches an ERROR.
+            let Some(id) = header(&frame, "ack") else { return pending().await };
+            slow.send(&format!("ACK\nid:{id}\n\n\0")).await;
             sleep(Duration::from_millis(300)).await;
         }
     };

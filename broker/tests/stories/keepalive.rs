@@ -8,7 +8,7 @@ use std::fs;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{BROKER_TURN, Folder, QUIET, TIMEOUT, spawn_broker, within};
+use crate::support::{BROKER_TURN, Folder, QUIET, TIMEOUT, spawn_broker, start, within};
 use crate::tls::Identity;
 
 /// Returns the seconds until the next probe of a connection, or `None` if it has no keepalive timer.
@@ -54,8 +54,25 @@ async fn option_applies_to_every_stomp_listener() {
 }
 
 #[tokio::test]
-async fn keepalive_is_off_by_default() {
-    let program = spawn_broker(&["--tcp", "0", "--log", "debug"]);
+async fn binary_and_library_probe_after_a_minute_by_default() {
+    let program = spawn_broker(&["--tcp", "0"]);
+    let embedded = start().await;
+    for address in [program.address("tcp"), embedded.tcp] {
+        let client = TcpStream::connect(address).await.unwrap();
+        within(async {
+            while !matches!(next_probe(address, client.local_addr().unwrap()).await, Some(40..=60))
+            {
+                sleep(BROKER_TURN).await;
+            }
+        })
+        .await;
+    }
+    program.terminate();
+}
+
+#[tokio::test]
+async fn zero_turns_keepalive_off() {
+    let program = spawn_broker(&["--tcp", "0", "--log", "debug", "--tcp-keepalive", "0"]);
     let address = program.address("tcp");
     let client = TcpStream::connect(address).await.unwrap();
     assert!(program.wait_for_stderr("accepted"));
@@ -68,7 +85,7 @@ async fn keepalive_is_off_by_default() {
 
 #[test]
 fn invalid_time_is_refused_at_startup_by_name() {
-    for seconds in ["0", "32768", "4294967295", "4294967296", "1.5", "60s"] {
+    for seconds in ["32768", "4294967295", "4294967296", "1.5", "60s"] {
         let ended = spawn_broker(&["--tcp", "0", "--tcp-keepalive", seconds]).end();
         assert!(!ended.is_success() && ended.stdout.is_empty(), "{seconds}");
         let error = ended.stderr;

@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 use crate::amqp::{rabbitmqctl, uri};
 use crate::amqp_connection::{Network, Proxy};
 use crate::close_codes::{FIN, TEXT, frame};
-use crate::support::{Wire, delete_queues, header, spawn_broker, within};
+use crate::support::{Wire, header, spawn_broker};
 use crate::websocket_client::Socket;
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0";
@@ -86,24 +86,9 @@ fn uses_of_three_queues() -> [String; 3] {
 
 #[tokio::test]
 async fn too_many_queues_name_the_limit_that_was_reached() {
-    for (option, message) in
-        [("--max-session-queues", "Limit exceeded"), ("--max-queues", "resource_error")]
-    {
-        for frames in uses_of_three_queues() {
-            let warnings = warnings_after(&format!("{option} 1"), &frames, message).await;
-            assert_eq!(named_options(&warnings), [[option]], "{frames}");
-        }
-    }
-}
-
-#[tokio::test]
-#[ignore = "needs RabbitMQ"]
-async fn too_many_queues_in_rabbitmq_name_max_session_queues() {
-    within(delete_queues(&uri())).await;
-    let options = format!("--amqp {} --max-session-queues 1", uri());
     for frames in uses_of_three_queues() {
-        let warnings = warnings_after(&options, &frames, "Limit exceeded").await;
-        assert_eq!(named_options(&warnings), [["--max-session-queues"]], "{frames}");
+        let warnings = warnings_after("--max-queues 1", &frames, "resource_error").await;
+        assert_eq!(named_options(&warnings), [["--max-queues"]], "{frames}");
     }
 }
 

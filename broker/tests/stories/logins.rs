@@ -1,9 +1,12 @@
-//! Logins to a broker with queues in memory.
+//! Logins that need no RabbitMQ.
 
-use stomp_broker::backend::{Memory, MemoryLimits};
+use stomp_broker::backend::{Amqp, Backend, Channel, Login, Memory, MemoryLimits, Submitted};
 use stomp_broker::{Config, Users};
+use stomp_proto::ClientConfig;
 
-use crate::support::{Folder, TestBroker, run_script, spawn_broker, start_with_backend, utf16};
+use crate::support::{
+    Folder, TestBroker, login_error, run_script, spawn_broker, start_with_backend, utf16,
+};
 
 async fn start() -> TestBroker {
     let mut users = Users::default();
@@ -24,6 +27,39 @@ async fn correct_passcode_is_accepted() {
         let answers = run_script(&broker, &[(&frames, 1)]).await;
         assert!(answers[0].starts_with("CONNECTED\n"), "{answers:?}");
     }
+}
+
+/// The remote address is only passed to the backend as a value.
+#[tokio::test]
+async fn backend_without_users_admits_only_loopback_by_default() {
+    let memory = || Memory::new(MemoryLimits::default());
+    let mut users = Users::default();
+    users.add("alice:secret").unwrap();
+    let alice = || vec![Login { name: "alice".into(), passcode: "secret".into() }];
+    for (backend, peer, logins, is_accepted) in [
+        (memory(), "127.0.0.1:1", vec![], true),
+        (memory(), "[::1]:1", alice(), true),
+        (memory(), "[::ffff:127.0.0.1]:1", vec![], true),
+        (memory(), "192.0.2.1:1", vec![], false),
+        (memory(), "192.0.2.1:1", alice(), false),
+        (memory().allow_anonymous(true), "192.0.2.1:1", vec![], true),
+        (memory().users(users.clone()), "192.0.2.1:1", alice(), true),
+        (memory().users(users).allow_anonymous(true), "192.0.2.1:1", vec![], false),
+    ] {
+        let submitted = backend.open(peer.parse().unwrap(), "session").log_in(None, logins);
+        assert_eq!(matches!(submitted, Submitted::Done), is_accepted, "{peer} {submitted:?}");
+    }
+    let refused = memory().open("192.0.2.1:1".parse().unwrap(), "session").log_in(None, vec![]);
+    assert!(format!("{refused:?}").contains("see --users and --allow-anonymous"), "{refused:?}");
+}
+
+/// The refusal comes before any connection to RabbitMQ.
+#[tokio::test]
+async fn embedded_amqp_backend_refuses_a_client_without_a_login() {
+    let amqp = Amqp::new("amqp://app:secret@127.0.0.1:1/%2f").unwrap();
+    let broker = start_with_backend(Config::default(), amqp).await;
+    let (message, body, _) = login_error(&broker, ClientConfig::new("/")).await;
+    assert!(message == "Bad CONNECT" && body.contains("--allow-anonymous"), "{message}: {body}");
 }
 
 /// STOMP 1.2, "Value Encoding": CONNECT is not escaped. Some clients escape it anyway.

@@ -7,6 +7,7 @@ use std::net::TcpStream;
 
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
+use stomp_proto::CloseReason;
 use stomp_proto::client::{
     AckMode, EndTransaction, Event, Message, ReceiptId, SendRequest, SubscribeRequest,
 };
@@ -97,21 +98,40 @@ async fn stalled_topic_subscriber_blocks_no_other_client() {
         sender.send("/topic/a", &large(number)).await;
         assert_eq!(number_in(&fast.message().await), number.to_string());
     }
-    let mut received = Vec::new();
-    // The newest messages are kept.
-    while received.last() != Some(&(count - 1)) {
-        let message = slow.message().await;
-        received.push(number_in(&message).parse::<usize>().unwrap());
+    let mut received = 0;
+    let error = loop {
+        match slow.event().await {
+            Event::Message(message) => assert_eq!(number_in(&message), received.to_string()),
+            Event::Closed(CloseReason::Error { frame, .. }) => break frame,
+            other => panic!("{other:?}"),
+        }
+        received += 1;
+    };
+    // The backlog in its queue comes before the ERROR.
+    assert!(received >= 39, "{received}");
+    assert_eq!(error.header("message").as_deref(), Some("Server cancelled subscription"));
+    assert!(String::from_utf8_lossy(error.body()).contains("--max-queue-size"));
+    assert_eq!(crate::admin::get(&broker, "/health").await["dropped"], count - received);
+}
+
+/// Its queue has capacity again after the first ACK, but the next message would follow a gap.
+#[tokio::test]
+async fn slow_subscriber_gets_no_message_from_after_a_gap() {
+    let broker = start_in_memory(Config::default(), limits()).await;
+    let (mut slow, mut sender) = (broker.client().await, broker.client().await);
+    let request = SubscribeRequest::new("/topic/a").ack_mode(AckMode::ClientIndividual);
+    slow.subscribe(request.header("prefetch-count", "1")).await;
+    for number in 0..12 {
+        sender.send("/topic/a", &large(number)).await;
     }
-    assert!(received.is_sorted() && received.len() < count, "{} of {count}", received.len());
-    let page = crate::admin::get(&broker, "/queues").await;
-    let dropped: Vec<_> = page["queues"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter_map(|queue| queue["dropped"].as_u64())
-        .collect();
-    assert_eq!(dropped, [(count - received.len()) as u64]);
+    for number in 0..7 {
+        let message = slow.message().await;
+        assert_eq!(number_in(&message), number.to_string());
+        sender.send("/topic/a", "late").await;
+        slow.ack(&message);
+    }
+    let event = slow.event().await;
+    assert!(matches!(event, Event::Closed(CloseReason::Error { .. })), "{event:?}");
 }
 
 #[tokio::test]

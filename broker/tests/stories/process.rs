@@ -193,8 +193,8 @@ async fn log_reports_messages_that_are_dropped_or_not_stored() {
     while !slow.receive().await.starts_with("ERROR") {}
     drop(slow);
     let log = log.await.unwrap();
-    // Five messages are in the shared queue, and three in that of the topic subscription.
-    for text in ["slow consumer", "persistent:true", "discarded 8 message"] {
+    // Five messages are in the shared queue, and two in that of the topic subscription.
+    for text in ["slow consumer", "persistent:true", "discarded 7 message"] {
         assert_eq!(warnings(&log, text).len(), 1, "{text}: {log}");
     }
     assert!(
@@ -256,32 +256,28 @@ async fn refusal_by_a_limit_names_its_option_and_queue() {
     );
 }
 
-/// Starts the binary with `options`, and checks that a session can use exactly `max` queues.
+/// Starts the binary with `options`, and checks that a session remembers exactly `max` queues.
 async fn check_max_session_queues(options: &[&str], max: usize) {
     let program = spawn_broker(&[&["--tcp", "127.0.0.1:0"], options].concat());
-    let address = program.address("tcp");
     let send = |queue| format!("SEND\ndestination:/queue/load-{queue}\n\n\0");
-    let sends: String = (0..max).map(send).collect();
-    // The second session finds that the queues exist.
-    for one_more in ["SEND", "SUBSCRIBE\nid:0"] {
-        let mut wire = Wire::open(address).await;
-        wire.send(&format!("CONNECT\nlogin:guest\npasscode:guest\n\n\0{sends}")).await;
-        // Neither a repeated name nor another kind of destination counts.
-        wire.request("SEND\ndestination:/queue/load-0\nreceipt:r\n\n\0").await;
-        wire.request("SEND\ndestination:/amq/queue/a\nreceipt:r\n\n\0").await;
-        wire.send(&format!("{one_more}\ndestination:/queue/a\nreceipt:over\n\n\0")).await;
-        let frames = wire.receive_to_end().await;
-        assert_eq!(commands(&frames), ["ERROR"]);
-        let error = &frames[0];
-        assert_eq!(header(error, "message"), Some("Limit exceeded"), "{error}");
-        assert_eq!(header(error, "receipt-id"), Some("over"), "{error}");
-        assert!(error.contains(&format!("more than {max} queues of a session\n")), "{error}");
-        assert!(error.contains("--max-session-queues"), "{error}");
-    }
+    let sends: String = (0..=max).map(send).collect();
+    let mut wire = Wire::open(program.address("tcp")).await;
+    wire.request(&format!(
+        "CONNECT\nlogin:guest\npasscode:guest\n\n\0{sends}BEGIN\ntransaction:t\nreceipt:r\n\n\0"
+    ))
+    .await;
+    // Only a SEND that declares its queue is refused for a different flag.
+    let different =
+        |queue| format!("SEND\ndestination:/queue/load-{queue}\nauto-delete:true\nreceipt:r\n\n\0");
+    wire.request(&different(1)).await;
+    wire.send(&different(0)).await;
+    let frames = wire.receive_to_end().await;
+    assert_eq!(commands(&frames), ["ERROR"]);
+    assert_eq!(header(&frames[0], "message"), Some("precondition_failed"), "{frames:?}");
 }
 
 #[tokio::test]
-async fn max_session_queues_limits_the_names_that_a_session_uses() {
+async fn session_with_many_queues_declares_the_oldest_again() {
     check_max_session_queues(&[], 1024).await;
     check_max_session_queues(&["--max-session-queues", "1100"], 1100).await;
 }

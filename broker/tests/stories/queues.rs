@@ -2,6 +2,7 @@
 
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
+use stomp_proto::Version;
 use stomp_proto::client::{AckMode, SendRequest, SubscribeRequest, UnsubscribeRequest};
 use stomp_proto::destination::Scheme;
 
@@ -167,6 +168,16 @@ async fn send_that_is_not_durable_creates_an_exclusive_queue() {
     let mut third = broker.client().await;
     third.subscribe(SubscribeRequest::new("/queue/a")).await;
     third.expect_silence().await;
+}
+
+/// A second declaration would be refused, because the SEND lacks the flags of the first.
+#[tokio::test]
+async fn unsubscribe_by_destination_does_not_make_a_send_declare_the_queue_again() {
+    let broker = start().await;
+    let mut wire = broker.wire().await.connected(Version::V1_0).await;
+    wire.send("SUBSCRIBE\nid:0\ndestination:/queue/a\nexclusive:true\n\n\0").await;
+    wire.request("UNSUBSCRIBE\ndestination:/queue/a\nreceipt:r\n\n\0").await;
+    wire.request("SEND\ndestination:/queue/a\nreceipt:r\n\n\0").await;
 }
 
 #[tokio::test]

@@ -54,7 +54,8 @@ pub(crate) async fn start_with_config(config: Config) -> TestBroker {
         Ok(uri) => {
             within(delete_queues(&uri)).await;
             // Most tests send an arbitrary `host` header.
-            let amqp = Amqp::new(&uri).unwrap().host_header(HostHeader::Ignored);
+            let amqp =
+                Amqp::new(&uri).unwrap().allow_anonymous(true).host_header(HostHeader::Ignored);
             start_with_backend(config, amqp).await
         }
         Err(_) => start_in_memory(config, MemoryLimits::default()).await,
@@ -167,6 +168,11 @@ impl TestBroker {
         Wire::open(self.tcp).await
     }
 
+    /// Returns a wire on which a STOMP 1.2 session has started.
+    pub(crate) async fn session(&self) -> Wire {
+        self.wire().await.connected(Version::V1_2).await
+    }
+
     pub(crate) async fn client(&self) -> Peer {
         self.client_of(Version::V1_2).await
     }
@@ -235,6 +241,15 @@ impl Wire {
             }
             received.push(frame);
         }
+    }
+
+    /// Sends frames, and returns the ERROR with which the broker then ends the stream.
+    pub(crate) async fn refused(mut self, frames: &str) -> String {
+        self.send(frames).await;
+        let error = self.receive().await;
+        assert!(error.starts_with("ERROR\n"), "{error}");
+        self.expect_end().await;
+        error
     }
 
     /// Waits until the socket has data, and leaves it unread.

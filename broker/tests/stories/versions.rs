@@ -5,13 +5,14 @@ use core::time::Duration;
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
 use stomp_proto::client::{AckMode, SubscribeRequest};
-use stomp_proto::server::Dialect;
+use stomp_proto::server::{Dialect, Tolerance};
 use stomp_proto::{ClientConfig, HeartBeat, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::support::{
     BROKER_TURN, Peer, advance_clock, commands, header, run_script, start, start_in_memory,
+    start_with_config,
 };
 
 #[tokio::test]
@@ -170,4 +171,13 @@ async fn message_names_the_subscribed_destination_only_if_the_subscription_has_n
             wire.request("DISCONNECT\nreceipt:r\n\n\0").await;
         }
     }
+}
+
+#[tokio::test]
+async fn dialect_with_one_changed_field_still_accepts_a_blank_body() {
+    let dialect = Dialect { ack_of_settled: Tolerance::Refuse, ..Dialect::LENIENT };
+    let config = Config { dialect, ..Config::default() };
+    let broker = start_with_config(config).await;
+    let mut wire = broker.session().await;
+    wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\n\0").await;
 }

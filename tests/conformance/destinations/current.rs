@@ -245,21 +245,10 @@ fn a_temporary_queue_is_exclusive_and_auto_delete() {
 
 #[test]
 fn planner_limits_are_enforced() {
-    let config = PlannerConfig {
-        max_queues: 2,
-        max_subscriptions: 2,
-        max_temp_queues: 1,
-        ..PlannerConfig::default()
-    };
+    let config =
+        PlannerConfig { max_subscriptions: 2, max_temp_queues: 1, ..PlannerConfig::default() };
     let mut planner = Planner::new(config);
     let exceeded = |kind, max| PlanError::LimitExceeded { kind, max };
-    for queue in ["a", "b"] {
-        send(&mut planner, &[("destination", queue)]).unwrap();
-    }
-    let refused = send(&mut planner, &[("destination", "c")]);
-    assert_eq!(refused, Err(exceeded(PlannerLimit::Queues, 2)));
-    let refused = subscribe(&mut planner, &[("id", "0"), ("destination", "c")]);
-    assert_eq!(refused.unwrap_err(), exceeded(PlannerLimit::Queues, 2));
     for id in ["0", "1"] {
         subscribe(&mut planner, &[("id", id), ("destination", "b")]).unwrap();
     }
@@ -272,6 +261,25 @@ fn planner_limits_are_enforced() {
     }
     let refused = send(&mut planner, &[("destination", "a"), ("reply-to", "/temp-queue/b")]);
     assert_eq!(refused, Err(exceeded(PlannerLimit::TempQueues, 1)));
+}
+
+#[test]
+fn the_oldest_declared_queue_is_forgotten_and_declared_again() {
+    let mut planner = Planner::new(PlannerConfig { max_queues: 2, ..PlannerConfig::default() });
+    let uses = [
+        ("a", true),
+        ("b", true),
+        ("a", false),
+        ("c", true),
+        ("b", false),
+        ("a", true),
+        ("c", false),
+        ("b", true),
+    ];
+    for (index, (queue, declares)) in uses.into_iter().enumerate() {
+        let plan = send(&mut planner, &[("destination", queue)]).unwrap();
+        assert_eq!(plan[0].starts_with("declare"), declares, "use {index}");
+    }
 }
 
 #[test]

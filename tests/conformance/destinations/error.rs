@@ -78,10 +78,6 @@ fn display_describes_each_error() {
         (PlanError::UnsubscribeTempQueue, "UNSUBSCRIBE cannot end a temporary queue"),
         (PlanError::Cancelled(id()), "subscription with id='9' was cancelled by the broker"),
         (
-            PlanError::LimitExceeded { kind: PlannerLimit::Queues, max: 2 },
-            "limit exceeded: more than 2 queues of a session (PlannerConfig::max_queues)",
-        ),
-        (
             PlanError::LimitExceeded { kind: PlannerLimit::Subscriptions, max: 2 },
             "limit exceeded: more than 2 subscriptions (PlannerConfig::max_subscriptions)",
         ),

@@ -17,20 +17,14 @@ MAX_SESSION_QUEUES = 8
 
 
 def check_relay(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
-    """Notifies more visitors than `--max-session-queues` allows, which only `/queue` cannot do."""
+    """Notifies more visitors than the `--max-session-queues` names that the system session remembers."""
     backends = {
         "memory": [f"--user={name}:{passcode}" for name, passcode in RELAY_LOGINS],
         "AMQP": ["--amqp", f"amqp://guest:guest@127.0.0.1:{rabbit.amqp}/%2f"],
     }
-    notified = [f"hello {number}" for number in range(5 * MAX_SESSION_QUEUES)]
-    cut_short = [*notified[:MAX_SESSION_QUEUES], "the system session ended"]
-    # The user destination, the message that each visitor gets, and how often the log warns of the limit.
-    cases = [
-        ("/exchange/amq.direct/notifications", notified, 0),
-        ("/queue/notifications", cut_short, 1),
-    ]
+    messages = [f"hello {number}" for number in range(5 * MAX_SESSION_QUEUES)]
     for backend, options in backends.items():
-        for destination, messages, warning_count in cases:
+        for destination in "/exchange/amq.direct/notifications", "/queue/notifications":
             port = ports.take()
             log = folder / f"relay-{backend}-{port}.log"
             command = [BROKER, "--tcp", port, "--max-session-queues", MAX_SESSION_QUEUES, *options]
@@ -41,9 +35,4 @@ def check_relay(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
                 status, out, err = output_of([*VISITORS, url, destination, len(messages)], {}, TIMEOUT)
             if status != 0 or out.splitlines() != messages:
                 raise ProcessError(f"expected {messages} from {destination} with {backend}, got:\n{out}{err}")
-            # The broker has exited, so its log is complete.
-            lines = log.read_text(errors="replace").splitlines()
-            warnings = [line for line in lines if "WARN" in line and "--max-session-queues" in line]
-            if len(warnings) != warning_count:
-                raise ProcessError(f"expected {warning_count} WARN with --max-session-queues in {log}, got {warnings}")
         print(f"ok    relay  Spring notifies more visitors than --max-session-queues  {backend}", flush=True)

@@ -53,7 +53,7 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// use stomp_broker::backend::Amqp;
 ///
 /// let uri = "amqp://guest:guest@127.0.0.1:5672/%2f?heartbeat=10";
-/// let backend = Amqp::new(uri)?.allow_anonymous(false);
+/// let backend = Amqp::new(uri)?;
 /// # Ok::<(), String>(())
 /// ```
 #[derive(Clone)]
@@ -96,7 +96,7 @@ impl Amqp {
     /// Creates a backend for `amqp://user:password@host:port/vhost`, without connecting.
     ///
     /// With `amqps://` it uses TLS, and verifies RabbitMQ's certificate with the system's roots or
-    /// with [`Amqp::root_certificates`]. Clients without a login act as the user of the URI; see
+    /// with [`Amqp::root_certificates`]. Clients without a login are refused; see
     /// [`Amqp::allow_anonymous`].
     ///
     /// The parameter `auth_mechanism` applies to the user of the URI. A client's own login is checked
@@ -113,7 +113,7 @@ impl Amqp {
             monitor: Arc::default(),
             host_header: HostHeader::default(),
             admission: Arc::new(Admission::new(AmqpLimits::default())),
-            allows_anonymous: true,
+            allows_anonymous: false,
             allows_remote_guest: false,
             request_timeout: Duration::from_secs(30),
             consumer_timeout: Duration::from_secs(30 * 60),
@@ -148,9 +148,7 @@ impl Amqp {
         self
     }
 
-    /// Sets whether a client without a login is accepted, as the user of the URI. Default: `true`.
-    ///
-    /// The `stomp-broker` binary disables this unless it is run with `--allow-anonymous`.
+    /// Sets whether a client without a login is accepted, as the user of the URI. Default: `false`.
     #[must_use]
     pub fn allow_anonymous(mut self, is_allowed: bool) -> Self {
         self.allows_anonymous = is_allowed;

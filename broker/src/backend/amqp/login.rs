@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig};
 
 use super::failure::Denial;
+use super::socket::{self, RepairedSocket};
 use super::uri;
 use crate::tls::{TlsError, trust_system};
 use crate::users::Login;
@@ -97,11 +98,12 @@ impl Endpoint {
         let properties =
             ConnectionProperties::default().with_connection_name(env!("CARGO_PKG_NAME").into());
         let guard = Guard::default();
-        let socket = guard.0.clone();
+        let guarded = guard.0.clone();
+        let runtime = default_runtime()?;
         let connection = Connection::connector(
             uri,
-            default_runtime()?,
-            async move |mut uri: AMQPUri, runtime| {
+            socket::runtime(),
+            async move |mut uri: AMQPUri, _| {
                 on_thread_start();
                 // TLS is started below, after the guard has taken the socket.
                 uri.scheme = AMQPScheme::AMQP;
@@ -110,11 +112,11 @@ impl Endpoint {
                 let stream = Box::pin(uri.connect_async(&runtime)).await?;
                 on_accepted();
                 if let AsyncTcpStream::Plain(stream) = &stream {
-                    GuardedSocket::open(&socket, duplicate(stream.get_ref())?)?;
+                    GuardedSocket::open(&guarded, duplicate(stream.get_ref())?)?;
                 }
-                let Some(tls) = tls.clone() else { return Ok(stream) };
+                let Some(tls) = tls.clone() else { return Ok(RepairedSocket::wrap(stream)) };
                 let stream = Box::pin(stream.into_rustls(&tls.into(), &uri.authority.host)).await;
-                Ok(stream.map_err(|error| explain_handshake(&error))?)
+                Ok(RepairedSocket::wrap(stream.map_err(|error| explain_handshake(&error))?))
             },
             properties,
         );

@@ -18,6 +18,8 @@ mod link;
 mod login;
 mod message;
 mod quorum;
+mod repair;
+mod socket;
 mod step;
 mod task;
 mod unsettled;

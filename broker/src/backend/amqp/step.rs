@@ -11,7 +11,7 @@ use lapin::types::{AMQPValue, FieldTable, LongString, ShortString};
 use stomp_proto::destination::{
     Action, Argument, Arguments, ConsumerTag, QueueFlags, message_destination,
 };
-use stomp_proto::frame::{AckMode, Header, name};
+use stomp_proto::frame::{AckMode, Header};
 use stomp_proto::server::{ErrorResponse, SubscriptionId};
 
 use super::message::{self, Token, short};
@@ -120,6 +120,8 @@ pub(super) struct Publish {
     pub(super) body: Bytes,
     /// Whether a negative confirm is only logged. See [`is_best_effort`].
     pub(super) is_best_effort: bool,
+    /// Whether RabbitMQ returns the message if it reaches no queue.
+    pub(super) is_mandatory: bool,
     /// The approximate size of the headers and body.
     bytes: usize,
 }
@@ -243,8 +245,10 @@ fn step(
             let Some(message) = message else { return Ok(None) };
             let spelling = spelling::of_send(message.headers, &exchange, &key);
             let is_own = spelling != message_destination(&exchange, &key);
-            let properties = message::properties(&properties, is_own.then_some(&*spelling))?;
+            let properties =
+                message::properties(message.headers, &properties, is_own.then_some(&*spelling))?;
             let is_best_effort = is_best_effort(message, &exchange);
+            let is_mandatory = message.is_mandatory(&exchange);
             let exchange = short(&exchange)?;
             let key = short(&key)?;
             let body = match message.body.len() {
@@ -259,6 +263,7 @@ fn step(
                 properties,
                 body,
                 is_best_effort,
+                is_mandatory,
                 bytes,
             }))
         }
@@ -273,12 +278,9 @@ fn step(
 ///
 /// RabbitMQ rejects a message whose queue is deleted at that moment. A subscriber or requester that
 /// leaves must not end the sender's session that way.
-fn is_best_effort(Outgoing { headers, .. }: Outgoing<'_>, exchange: &str) -> bool {
-    let is_reply =
-        || headers.get(name::DESTINATION).is_some_and(|to| to.starts_with("/reply-queue/"));
-    (matches!(exchange, "amq.topic" | "amq.fanout") || is_reply())
-        && headers.get(name::RECEIPT).is_none()
-        && headers.get(name::TRANSACTION).is_none()
+fn is_best_effort(message: Outgoing<'_>, exchange: &str) -> bool {
+    (matches!(exchange, "amq.topic" | "amq.fanout") || message.is_reply())
+        && !message.is_confirmed()
 }
 
 /// Converts queue flags, using RabbitMQ's defaults for those that the scheme leaves unset.

@@ -16,7 +16,7 @@ pub struct MemoryLimits {
     /// MiB.
     ///
     /// Senders wait for a full queue. An exclusive queue, such as that of a topic subscription,
-    /// drops its oldest messages instead if its client has a full outbox, has exhausted its
+    /// overflows and ends its subscription instead if its client has a full outbox, has exhausted its
     /// prefetch, or has stalled.
     ///
     /// A session may exceed the limit by what it holds unacknowledged from the queue, and so may a

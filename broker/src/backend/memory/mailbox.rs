@@ -20,6 +20,7 @@ const BATCH: usize = 64;
 pub(super) enum Mail {
     Message(Assignment),
     Cancelled(ConsumerTag),
+    Overflowed(ConsumerTag),
 }
 
 impl Mail {
@@ -30,7 +31,7 @@ impl Mail {
     fn bytes(&self) -> usize {
         match self {
             Self::Message(assignment) => assignment.message.bytes(),
-            Self::Cancelled(_) => 0,
+            Self::Cancelled(_) | Self::Overflowed(_) => 0,
         }
     }
 }
@@ -117,7 +118,7 @@ impl Mailbox {
         self.bytes = 0;
         let tokens = self.mail.drain(..).filter_map(|mail| match mail {
             Mail::Message(assignment) => Some(assignment.token),
-            Mail::Cancelled(_) => None,
+            Mail::Cancelled(_) | Mail::Overflowed(_) => None,
         });
         tokens.collect()
     }

@@ -6,10 +6,11 @@ use core::sync::atomic::{AtomicUsize, Ordering};
 
 use stomp_proto::SharedStr;
 use stomp_proto::destination::name::{PERSISTENT, REDELIVERED, REPLY_TO};
-use stomp_proto::destination::{ConsumerTag, DeliveryMode, Properties, message_reply_to};
+use stomp_proto::destination::{ConsumerTag, DeliveryMode, Properties, message_destination};
 use stomp_proto::frame::name::{CONTENT_LENGTH, DESTINATION};
 use stomp_proto::server::Delivery;
 
+use super::arguments::DeadLetterRoute;
 use crate::backend::interface::Outgoing;
 use crate::backend::spelling;
 
@@ -25,6 +26,8 @@ pub(super) struct StoredMessage {
     exchange: SharedStr,
     key: SharedStr,
     bytes: usize,
+    /// Whether its request fails if the message reaches no queue.
+    pub(super) is_mandatory: bool,
     /// The number of queues that hold the message.
     queues: AtomicUsize,
 }
@@ -84,7 +87,9 @@ impl StoredMessage {
                     DeliveryMode::Persistent => Cow::Borrowed("true"),
                     DeliveryMode::Transient => continue,
                 },
-                REPLY_TO => properties.reply_to().map_or_else(|| header.value(), message_reply_to),
+                REPLY_TO => {
+                    properties.reply_to().map_or_else(|| header.value(), spelling::of_reply_to)
+                }
                 _ => header.value(),
             };
             header_bytes += name.len() + value.len() + 2;
@@ -92,7 +97,24 @@ impl StoredMessage {
         }
         // Headers count twice because they are stored with spare capacity, or once per version.
         let bytes = sent.body.len() + 2 * header_bytes + OVERHEAD;
-        Self { first: builder.build(), exchange, key, bytes, queues: AtomicUsize::new(0) }
+        let is_mandatory = sent.is_mandatory(&exchange);
+        Self {
+            first: builder.build(),
+            exchange,
+            key,
+            bytes,
+            is_mandatory,
+            queues: AtomicUsize::new(0),
+        }
+    }
+
+    /// Returns the copy to publish when a consumer rejects this message. It shares the body.
+    pub(super) fn dead_letter(&self, route: &DeadLetterRoute) -> Self {
+        let exchange = route.exchange.clone();
+        let key = route.key.as_ref().unwrap_or(&self.key).clone();
+        let first = self.first.clone().with_destination(message_destination(&exchange, &key));
+        let is_mandatory = exchange.is_empty();
+        Self { first, exchange, key, bytes: self.bytes, is_mandatory, queues: AtomicUsize::new(0) }
     }
 
     /// Returns the exchange and the routing key.

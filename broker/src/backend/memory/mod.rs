@@ -1,6 +1,7 @@
 //! The in-memory backend.
 
 mod allowances;
+mod arguments;
 mod consumers;
 mod core;
 mod exchange;
@@ -17,10 +18,10 @@ use alloc::sync::Arc;
 use std::io;
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
-use ::core::mem;
 use ::core::net::SocketAddr;
 use ::core::time::Duration;
-use stomp_proto::destination::name::PERSISTENT;
+use ::core::{mem, slice};
+use stomp_proto::destination::name::{PERSISTENT, USER_ID};
 use stomp_proto::destination::{Action, ConsumerTag, DeliveryMode};
 use stomp_proto::server::SubscriptionId;
 use tokio::sync::Notify;
@@ -29,6 +30,7 @@ use tracing::warn;
 
 use self::core::Store;
 use self::mailbox::Mail;
+use self::refusal::STRANGER;
 use crate::backend::failure::{Cause, Failure};
 use crate::backend::interface::private::Sealed;
 use crate::backend::interface::{
@@ -57,7 +59,7 @@ pub use limits::MemoryLimits;
 ///
 /// # Slow subscribers
 ///
-/// When the broker's own delivery lags, senders wait. An exclusive queue drops messages only if its
+/// When the broker's own delivery lags, senders wait. An exclusive queue overflows only if its
 /// client is one of these:
 ///
 /// * *Blocked:* it has a full outbox or an exhausted prefetch. Its backlog is kept within
@@ -66,6 +68,9 @@ pub use limits::MemoryLimits;
 /// * *Stalled:* while senders waited, it did not consume all messages that it held within a second,
 ///   or a quarter of `max_wait` if that is less. Until it has caught up, a sender that lacks memory for
 ///   any destination cuts its backlog to the queue's share.
+///
+/// A queue that overflows drops its newest messages and all later ones. Its subscriber gets the older
+/// ones and then an ERROR, so it never continues after a gap.
 ///
 /// Unacknowledged messages cannot be dropped. Above half of `max_len`, those of an exclusive queue may
 /// therefore take only 1/16 of the memory that is free below three quarters, plus one message.
@@ -88,6 +93,7 @@ pub struct Memory {
     max_wait: Duration,
     stall_check: Duration,
     users: Option<Arc<Users>>,
+    allows_anonymous: bool,
     persistence_warning: Arc<Once>,
 }
 
@@ -97,7 +103,7 @@ fn lock(store: &Mutex<Store>) -> MutexGuard<'_, Store> {
 }
 
 impl Memory {
-    /// Creates an empty backend that accepts any login. See [`Memory::users`].
+    /// Creates an empty backend that accepts any login, but only from loopback. See [`Memory::users`].
     #[must_use]
     pub fn new(limits: MemoryLimits) -> Self {
         Self {
@@ -105,6 +111,7 @@ impl Memory {
             stall_check: limits.stall_check(),
             store: Arc::new(Mutex::new(Store::new(limits))),
             users: None,
+            allows_anonymous: false,
             persistence_warning: Arc::new(Once::new()),
         }
     }
@@ -113,6 +120,14 @@ impl Memory {
     #[must_use]
     pub fn users(mut self, users: Users) -> Self {
         self.users = Some(Arc::new(users));
+        self
+    }
+
+    /// Sets whether a backend without [users](Self::users) accepts clients on other machines too.
+    /// Default: `false`.
+    #[must_use]
+    pub fn allow_anonymous(mut self, is_allowed: bool) -> Self {
+        self.allows_anonymous = is_allowed;
         self
     }
 }
@@ -126,7 +141,8 @@ impl Backend for Memory {
         let wake = Arc::new(Notify::new());
         let session = lock(&self.store).open(wake.clone());
         lock(&self.store).set_name(session, name);
-        let Self { store, max_wait, stall_check, users, persistence_warning } = self.clone();
+        let Self { store, max_wait, stall_check, users, allows_anonymous, persistence_warning } =
+            self.clone();
         MemoryChannel {
             store,
             session,
@@ -138,6 +154,8 @@ impl Backend for Memory {
             max_wait,
             stall_check,
             users,
+            allows_anonymous,
+            user_names: Vec::new(),
             peer,
             persistence_warning,
             wanted: Wanted::All,
@@ -162,6 +180,8 @@ pub struct MemoryChannel {
     store: Arc<Mutex<Store>>,
     session: SessionId,
     session_name: String,
+    /// The accepted spellings of the client's `login`. Empty for an anonymous client.
+    user_names: Vec<String>,
     peer: SocketAddr,
     wake: Arc<Notify>,
     /// The rest of the current batch.
@@ -177,6 +197,7 @@ pub struct MemoryChannel {
     max_wait: Duration,
     stall_check: Duration,
     users: Option<Arc<Users>>,
+    allows_anonymous: bool,
     persistence_warning: Arc<Once>,
 }
 
@@ -190,15 +211,21 @@ impl Channel for MemoryChannel {
     }
 
     /// Ignores `host`, because this backend has no virtual hosts.
-    fn log_in(&mut self, _host: Option<&str>, logins: Vec<Login>) -> Submitted {
-        match &self.users {
-            Some(users) if !users.admit(&logins) => {
+    fn log_in(&mut self, _host: Option<&str>, mut logins: Vec<Login>) -> Submitted {
+        if let Some(users) = &self.users {
+            if !users.admit(&logins) {
                 let why = users.refusal_reason(&logins);
                 warn!(peer = %self.peer, "login refused: {why}");
-                Submitted::Failed(refusal::access())
+                return Submitted::Failed(refusal::access());
             }
-            Some(_) | None => Submitted::Done,
+            // The other spelling of the name could be that of another user.
+            logins.retain(|login| users.admit(slice::from_ref(login)));
+        } else if !self.allows_anonymous && !self.peer.ip().to_canonical().is_loopback() {
+            warn!(peer = %self.peer, "login refused: {STRANGER}");
+            return Submitted::Failed(refusal::stranger());
         }
+        self.user_names = logins.into_iter().map(|login| login.name).collect();
+        Submitted::Done
     }
 
     fn submit(&mut self, request: Request<'_, Token>) -> Submitted {
@@ -223,8 +250,13 @@ impl Channel for MemoryChannel {
             // The caller ignored `is_ready`, and only one request can wait.
             return Submitted::Failed(Failure::new(Cause::NoCapacity, refusal::full()));
         }
-        let steps = steps(jobs);
-        let result = lock(&self.store).perform(self.session, steps);
+        if jobs.iter().any(|job| self.names_another_user(job)) {
+            return Submitted::Failed(refusal::foreign_user_id());
+        }
+        let result = match steps(jobs) {
+            Ok(steps) => lock(&self.store).perform(self.session, steps),
+            Err(refusal) => Some(Err(refusal)),
+        };
         match result {
             Some(Ok(())) => Submitted::Done,
             Some(Err(refusal)) => Submitted::Failed(refusal.report(&self.session_name)),
@@ -289,6 +321,7 @@ impl Channel for MemoryChannel {
                     return Notice::Message { consumer: tag, delivery, token };
                 }
                 Some(Mail::Cancelled(tag)) => return Notice::Cancelled(tag),
+                Some(Mail::Overflowed(tag)) => return Notice::Overflowed(tag),
                 None => {}
             }
             // `Notify` stores a permit, so a wake-up since the check above is not lost.
@@ -307,6 +340,18 @@ impl Channel for MemoryChannel {
 }
 
 impl MemoryChannel {
+    /// Whether a client that has logged in sends a `user-id` other than its own.
+    fn names_another_user(&self, job: &Job<'_, Token>) -> bool {
+        let Job::Carry { plan, message: Some(message) } = job else { return false };
+        let Some(Action::Publish { properties, .. }) = plan.last() else { return false };
+        if self.user_names.is_empty() || properties.user_id().is_none() {
+            return false;
+        }
+        // A repeated header is relayed too, and some clients read the last one.
+        let mut claims = message.headers.iter().filter(|header| header.name() == USER_ID);
+        claims.any(|claim| !self.user_names.iter().any(|name| *name == claim.value()))
+    }
+
     /// Returns the result of the waiting request, if it has one now.
     fn check_wait(&mut self) -> Option<Notice<Token>> {
         let deadline = self.wait_deadline?;

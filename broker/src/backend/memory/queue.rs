@@ -2,7 +2,6 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
-use core::num::NonZeroU64;
 use core::ops::RangeInclusive;
 
 use stomp_proto::SharedStr;
@@ -10,6 +9,7 @@ use stomp_proto::destination::{ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 
 use super::allowances::Allowances;
+use super::arguments::DeadLetterRoute;
 use super::consumers::{Consumer, Consumers};
 use super::message::{Attempt, MemoryUsage, StoredMessage};
 use crate::backend::interface::{Outcome, QueueRecord};
@@ -51,6 +51,7 @@ pub(super) struct Queue {
     pub(super) flags: QueueFlags,
     /// The session that owns the queue, if it is exclusive.
     pub(super) owner: Option<SessionId>,
+    pub(super) dead_letters: Option<Box<DeadLetterRoute>>,
     /// Messages that have never been assigned.
     fresh: VecDeque<Entry>,
     /// Requeued messages. All are older than those that were never assigned.
@@ -61,12 +62,21 @@ pub(super) struct Queue {
     bytes: usize,
     /// The size in bytes of the messages that are not assigned to a consumer.
     ready_bytes: usize,
-    /// The number of messages dropped because the subscriber was too slow.
-    pub(super) dropped: u64,
+    gap: Gap,
     activity: SubscriberActivity,
     /// Whether the store lists this queue among the exclusive ones that may hold messages.
     pub(super) is_in_backlogs: bool,
     pub(super) consumers: Consumers,
+}
+
+/// Whether an exclusive queue has dropped a message. From then on it accepts none, so that its
+/// consumers never get one from after the gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Gap {
+    None,
+    /// The consumers are told when they have been assigned the older messages.
+    Ahead,
+    Reported,
 }
 
 /// Whether the subscriber of an exclusive queue keeps up while senders wait.
@@ -123,19 +133,21 @@ impl Queue {
         name: SharedStr,
         flags: QueueFlags,
         owner: Option<SessionId>,
+        dead_letters: Option<Box<DeadLetterRoute>>,
     ) -> Self {
         Self {
             id,
             name,
             flags,
             owner,
+            dead_letters,
             fresh: VecDeque::new(),
             returned: BTreeMap::new(),
             unsettled: BTreeMap::new(),
             next: 0,
             bytes: 0,
             ready_bytes: 0,
-            dropped: 0,
+            gap: Gap::None,
             activity: SubscriberActivity::Active,
             is_in_backlogs: false,
             consumers: Consumers::default(),
@@ -149,7 +161,6 @@ impl Queue {
             unacknowledged: self.unsettled.len(),
             bytes: self.bytes,
             consumers: self.consumers.len(),
-            dropped: NonZeroU64::new(self.dropped),
         }
     }
 
@@ -208,14 +219,49 @@ impl Queue {
         }
     }
 
-    /// Drops the oldest unassigned messages down to `bytes`.
-    pub(super) fn shrink_to(&mut self, bytes: usize, usage: &mut MemoryUsage) {
+    /// Drops the newest unassigned messages down to `bytes`, and returns their number.
+    pub(super) fn shrink_to(&mut self, bytes: usize, usage: &mut MemoryUsage) -> u64 {
+        let mut dropped = 0;
         while self.bytes > bytes {
-            let Some(entry) = self.pop() else { break };
+            let newest = self.fresh.pop_back();
+            let Some(entry) = newest.or_else(|| Some(self.returned.pop_last()?.1)) else { break };
             usage.remove(&entry.message);
             self.bytes -= entry.message.bytes();
-            self.dropped += 1;
+            self.ready_bytes -= entry.message.bytes();
+            dropped += 1;
         }
+        if dropped > 0 {
+            self.fresh.shrink_to_fit();
+            self.gap = Gap::Ahead;
+        }
+        dropped
+    }
+
+    pub(super) fn has_gap(&self) -> bool {
+        self.gap != Gap::None
+    }
+
+    /// Returns whether the consumers have reached the gap and have yet to be told.
+    pub(super) fn take_gap_report(&mut self) -> bool {
+        let is_due = self.gap == Gap::Ahead && self.ready_bytes == 0;
+        if is_due {
+            self.gap = Gap::Reported;
+        }
+        is_due
+    }
+
+    pub(super) fn add_consumer(&mut self, consumer: Consumer) {
+        self.consumers.add(consumer);
+        if self.has_gap() {
+            self.gap = Gap::Ahead;
+        }
+    }
+
+    /// Returns the message to publish if an unsettled delivery is rejected.
+    pub(super) fn dead_letter(&self, token: Token) -> Option<StoredMessage> {
+        let route = self.dead_letters.as_deref()?;
+        let unsettled = self.unsettled.get(&(token.session, token.position))?;
+        Some(unsettled.entry.message.dead_letter(route))
     }
 
     /// Assigns the next message to the next consumer that has credit and passes `has_space`.

@@ -37,6 +37,37 @@ pub(super) fn access() -> Failure {
     )
 }
 
+pub(super) const STRANGER: &str =
+    "a broker without users accepts clients from loopback only; see --users and --allow-anonymous";
+
+/// A client on another machine connects to a backend without users.
+pub(super) fn stranger() -> Failure {
+    let response = ErrorResponse::new("Bad CONNECT").explanation(format!("{STRANGER}\n"));
+    Failure::new(Cause::AccessDenied, response)
+}
+
+/// A SEND claims to be from another user.
+pub(super) fn foreign_user_id() -> Failure {
+    let explanation = "PRECONDITION_FAILED - user-id is not the name of the authenticated user";
+    Failure::new(Cause::Refused, ErrorResponse::new("precondition_failed").explanation(explanation))
+}
+
+/// A header would change which messages are kept or delivered, and this backend does not apply it.
+pub(super) fn unsupported(header: &str) -> Refusal {
+    let explanation = format!("queues in memory cannot apply {header}; remove it, or use --amqp\n");
+    Refusal::Other(
+        ErrorResponse::new(format!("{header} is not supported")).explanation(explanation),
+    )
+}
+
+/// A queue cannot get the dead-letter route that a declaration asks for.
+pub(super) fn dead_letter_route(queue: &str, reason: &str) -> Refusal {
+    let explanation = format!(
+        "PRECONDITION_FAILED - invalid arg 'x-dead-letter-exchange' for queue '{queue}' in vhost '/': {reason}"
+    );
+    Refusal::Other(ErrorResponse::new("precondition_failed").explanation(explanation))
+}
+
 /// There is no such exchange or queue.
 pub(super) fn not_found(what: &str, name: &str) -> Refusal {
     let explanation = format!("NOT_FOUND - no {what} '{name}' in vhost '/'");

@@ -6,13 +6,15 @@ use stomp_proto::SharedStr;
 use stomp_proto::destination::{Action, ConsumerTag, QueueFlags};
 use stomp_proto::frame::AckMode;
 
+use super::arguments::{DeadLetterRoute, check_supported};
 use super::message::StoredMessage;
 use super::queue::Token;
+use super::refusal::Refusal;
 use crate::backend::interface::{Job, Outcome};
 
 #[derive(Debug)]
 pub(super) enum MemoryStep {
-    Declare { queue: SharedStr, flags: QueueFlags },
+    Declare { queue: SharedStr, flags: QueueFlags, dead_letters: Option<Box<DeadLetterRoute>> },
     Bind { queue: SharedStr, exchange: SharedStr, key: SharedStr },
     Qos { prefetch_count: u16 },
     Consume { queue: SharedStr, tag: ConsumerTag, mode: AckMode },
@@ -31,6 +33,9 @@ impl MemoryStep {
     /// Returns the names and routing keys that the step contains.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         let names: [&str; 3] = match self {
+            Self::Declare { queue, dead_letters: Some(route), .. } => {
+                [queue, &route.exchange, route.key.as_deref().unwrap_or_default()]
+            }
             Self::Declare { queue, .. } | Self::Delete { queue } => [queue, "", ""],
             Self::Bind { queue, exchange, key } => [queue, exchange, key],
             Self::Consume { queue, tag, .. } => [queue, tag.as_str(), ""],
@@ -46,7 +51,7 @@ impl MemoryStep {
 }
 
 /// Converts the jobs of one request to steps.
-pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<MemoryStep> {
+pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Result<Vec<MemoryStep>, Refusal> {
     let mut steps = Vec::new();
     for job in jobs {
         match job {
@@ -56,16 +61,19 @@ pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<MemoryStep> {
             Job::Carry { plan, message } => {
                 for action in plan {
                     let step = match action {
-                        // This backend has no permissions and ignores queue arguments.
+                        // This backend has no permissions.
                         Action::CheckTopicRead { .. } => None,
-                        Action::Declare { queue, flags, arguments: _ } => {
-                            Some(MemoryStep::Declare { queue, flags })
+                        Action::Declare { queue, flags, arguments } => {
+                            check_supported(&arguments)?;
+                            let dead_letters = DeadLetterRoute::of(&queue, &arguments)?;
+                            Some(MemoryStep::Declare { queue, flags, dead_letters })
                         }
                         Action::Bind { queue, exchange, key } => {
                             Some(MemoryStep::Bind { queue, exchange, key })
                         }
                         Action::Qos { prefetch_count } => Some(MemoryStep::Qos { prefetch_count }),
-                        Action::Consume { queue, tag, mode, arguments: _ } => {
+                        Action::Consume { queue, tag, mode, arguments } => {
+                            check_supported(&arguments)?;
                             Some(MemoryStep::Consume { queue, tag, mode })
                         }
                         Action::Publish { exchange, key, properties } => message.map(|sent| {
@@ -80,5 +88,5 @@ pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Vec<MemoryStep> {
             }
         }
     }
-    steps
+    Ok(steps)
 }

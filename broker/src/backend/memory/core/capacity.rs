@@ -1,4 +1,4 @@
-//! Decides whether a message is accepted, its sender waits, or a slow subscriber loses messages.
+//! Decides whether a message is accepted, its sender waits, or a slow subscriber's queue overflows.
 //!
 //! The more of `MemoryLimits::max_len` is in use, the fewer messages are accepted:
 //!
@@ -154,7 +154,7 @@ impl Store {
             let is_far_behind = cause == Some(Cause::QueueSize)
                 || (is_pool_full && queue.bytes() > limits.max_backlog());
             let is_stalled = cause.is_some() && queue.is_stalled();
-            if is_stalled || (is_far_behind && self.is_blocked(queue)) {
+            if queue.has_gap() || is_stalled || (is_far_behind && self.is_blocked(queue)) {
                 let share = if in_use <= limits.max_len { limits.share() } else { 0 };
                 let max = limits.max_queue_len;
                 return Decision::TrimTo(if is_pool_full { max.min(share) } else { max });

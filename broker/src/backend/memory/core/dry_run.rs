@@ -6,6 +6,7 @@ use stomp_proto::destination::QueueFlags;
 
 use super::capacity::{Admission, Demand, Sender};
 use super::{Route, Store};
+use crate::backend::memory::arguments::DeadLetterRoute;
 use crate::backend::memory::message::{ENTRY_LEN, StoredMessage};
 use crate::backend::memory::queue::SessionId;
 use crate::backend::memory::refusal::{self, Refusal};
@@ -19,7 +20,7 @@ struct DryRun<'a> {
     store: &'a Store,
     session: SessionId,
     /// The queues that would be created.
-    declared: BTreeMap<&'a str, Declaration>,
+    declared: BTreeMap<&'a str, Declaration<'a>>,
     /// The number of exclusive queues that would be created.
     owned: usize,
     /// The bindings that would be created, each with its queue.
@@ -49,8 +50,9 @@ impl<'a> Additions<'a> {
 type Binding<'a> = (&'a str, &'a str);
 
 #[derive(Clone, Copy)]
-struct Declaration {
+struct Declaration<'a> {
     flags: QueueFlags,
+    dead_letters: Option<&'a DeadLetterRoute>,
     owner: Option<SessionId>,
 }
 
@@ -116,7 +118,9 @@ impl<'a> DryRun<'a> {
             return Err(refusal::too_long());
         }
         match step {
-            MemoryStep::Declare { queue, flags } => self.declare(queue, *flags),
+            MemoryStep::Declare { queue, flags, dead_letters } => {
+                self.declare(queue, *flags, dead_letters.as_deref())
+            }
             MemoryStep::Bind { queue, exchange, key } => self.bind(queue, (exchange, key)),
             MemoryStep::Consume { queue, .. } => self.find(queue),
             MemoryStep::Publish { message } => self.publish(message.route(), message),
@@ -129,18 +133,27 @@ impl<'a> DryRun<'a> {
     }
 
     /// Looks up a queue that exists or would be created.
-    fn known(&self, name: &str) -> Option<Declaration> {
+    fn known(&self, name: &str) -> Option<Declaration<'a>> {
         let declared = self.declared.get(name).copied();
         declared.or_else(|| {
             let queue = self.store.queue_named(name)?;
-            Some(Declaration { flags: queue.flags, owner: queue.owner })
+            let dead_letters = queue.dead_letters.as_deref();
+            Some(Declaration { flags: queue.flags, dead_letters, owner: queue.owner })
         })
     }
 
-    fn declare(&mut self, name: &'a str, flags: QueueFlags) -> Result<(), Refusal> {
+    fn declare(
+        &mut self,
+        name: &'a str,
+        flags: QueueFlags,
+        dead_letters: Option<&'a DeadLetterRoute>,
+    ) -> Result<(), Refusal> {
+        if let Some(route) = dead_letters {
+            self.check_exchange(&route.exchange)?;
+        }
         let owner = flags.exclusive.unwrap_or(false).then_some(self.session);
         if let Some(known) = self.known(name) {
-            return check_same(name, known, Declaration { flags, owner });
+            return check_same(name, known, Declaration { flags, dead_letters, owner });
         }
         // Shared and exclusive queues are counted separately, so that shared queues cannot use up
         // the limit of topic subscriptions.
@@ -152,7 +165,7 @@ impl<'a> DryRun<'a> {
             return Err(refusal::too_many("queues", name, self.store.limits.max_queues));
         }
         self.owned += usize::from(owner.is_some());
-        self.declared.insert(name, Declaration { flags, owner });
+        self.declared.insert(name, Declaration { flags, dead_letters, owner });
         Ok(())
     }
 
@@ -215,15 +228,26 @@ impl<'a> DryRun<'a> {
         }
         if count > 0 {
             self.total += message.bytes() + (count - 1) * ENTRY_LEN;
+        } else if message.is_mandatory {
+            return Err(refusal::not_found("queue", key));
         }
         Ok(())
     }
 }
 
 /// Checks that a repeated declaration matches the existing queue.
-fn check_same(name: &str, current: Declaration, wanted: Declaration) -> Result<(), Refusal> {
+fn check_same(
+    name: &str,
+    current: Declaration<'_>,
+    wanted: Declaration<'_>,
+) -> Result<(), Refusal> {
     if current.owner != wanted.owner {
         return Err(refusal::locked(name));
+    }
+    // Unlike in RabbitMQ, a declaration may omit the route, because that loses no message.
+    if wanted.dead_letters.is_some() && wanted.dead_letters != current.dead_letters {
+        let reason = "the queue exists with another dead-letter route, or with none";
+        return Err(refusal::dead_letter_route(name, reason));
     }
     let same = |property, of: fn(QueueFlags) -> Option<bool>| {
         let [wanted, current] =

@@ -203,10 +203,32 @@ impl Store {
 
     // Methods that execute the steps of a request.
 
+    /// Adds a step that publishes each rejected message whose queue has a dead-letter route.
+    ///
+    /// The NACK is then admitted like a transaction of those SENDs and an ACK: it waits for capacity,
+    /// and if it fails, the messages stay in their queues.
+    fn add_dead_letters(&self, steps: &mut Vec<MemoryStep>) {
+        let mut letters = Vec::new();
+        for step in &*steps {
+            let MemoryStep::Settle { outcome: Outcome::Rejected, deliveries } = step else {
+                continue;
+            };
+            for token in deliveries {
+                let Some(queue) = self.queues.get(&token.queue) else { continue };
+                if let Some(letter) = queue.dead_letter(*token) {
+                    letters.push(MemoryStep::Publish { message: Arc::new(letter) });
+                }
+            }
+        }
+        steps.append(&mut letters);
+    }
+
     /// Executes a step that has passed the dry run and therefore cannot fail.
     fn apply(&mut self, session: SessionId, step: MemoryStep, trims: &Trims) {
         match step {
-            MemoryStep::Declare { queue, flags } => self.declare(session, queue, flags),
+            MemoryStep::Declare { queue, flags, dead_letters } => {
+                self.declare(session, queue, flags, dead_letters);
+            }
             MemoryStep::Bind { queue, exchange, key } => {
                 if let Some(queue) = self.names.get(&*queue) {
                     self.exchanges.bind(&exchange, &key, *queue);
@@ -240,7 +262,11 @@ impl Store {
         for id in queues {
             let Some(queue) = self.queues.get_mut(id) else { continue };
             let was_full = queue.bytes() >= self.limits.max_queue_len;
-            queue.push(message.clone(), &mut self.usage);
+            if queue.has_gap() {
+                self.dropped += 1;
+            } else {
+                queue.push(message.clone(), &mut self.usage);
+            }
             if was_full || self.usage.bytes() > self.limits.pool() {
                 self.allowances.note_excess(sender, *id, message.bytes());
             }
@@ -327,11 +353,19 @@ impl Store {
 }
 
 /// Moves the next message of a queue into a consumer's mailbox. Returns whether that was possible.
+/// After the last message before a gap, it tells the consumers of the gap.
 fn assign_next(
     queue: &mut Queue,
     sessions: &mut BTreeMap<SessionId, SessionState>,
     allowances: &mut Allowances,
 ) -> bool {
+    if queue.take_gap_report() {
+        for consumer in queue.consumers.iter() {
+            let Some(session) = sessions.get_mut(&consumer.session) else { continue };
+            session.mailbox.push(Mail::Overflowed(consumer.tag.clone()));
+            session.wake.notify_one();
+        }
+    }
     let has_space = |consumer: &Consumer| {
         let session = sessions.get_mut(&consumer.session);
         session.is_some_and(|session| session.mailbox.request_space(consumer.id))

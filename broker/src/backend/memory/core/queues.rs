@@ -6,6 +6,7 @@ use stomp_proto::frame::AckMode;
 
 use super::Store;
 use crate::backend::interface::Outcome;
+use crate::backend::memory::arguments::DeadLetterRoute;
 use crate::backend::memory::consumers::{Consumer, ConsumerId};
 use crate::backend::memory::mailbox::Mail;
 use crate::backend::memory::queue::{Queue, QueueId, SessionId};
@@ -24,7 +25,13 @@ impl Store {
     }
 
     /// Creates a queue unless it exists.
-    pub(super) fn declare(&mut self, session: SessionId, name: SharedStr, flags: QueueFlags) {
+    pub(super) fn declare(
+        &mut self,
+        session: SessionId,
+        name: SharedStr,
+        flags: QueueFlags,
+        dead_letters: Option<Box<DeadLetterRoute>>,
+    ) {
         if self.names.contains_key(&*name) {
             return;
         }
@@ -34,7 +41,7 @@ impl Store {
             self.owned.insert((owner, id));
         }
         self.names.insert(name.as_str().into(), id);
-        self.queues.insert(id, Queue::new(id, name, flags, owner));
+        self.queues.insert(id, Queue::new(id, name, flags, owner, dead_letters));
     }
 
     pub(super) fn consume(&mut self, id: SessionId, queue: &str, tag: ConsumerTag, mode: AckMode) {
@@ -50,7 +57,7 @@ impl Store {
         };
         session.consumers.insert(tag.clone(), consumer);
         if let Some(queue) = self.queues.get_mut(&queue) {
-            queue.consumers.add(Consumer { id: consumer, session: id, tag, mode, credit });
+            queue.add_consumer(Consumer { id: consumer, session: id, tag, mode, credit });
         }
         self.dispatch(queue);
     }
@@ -72,6 +79,8 @@ impl Store {
                 );
                 false
             }
+            // A later subscription can have the same tag.
+            Mail::Overflowed(overflowed) => overflowed != tag,
             _ => true,
         });
         self.consumer_left(consumer.queue);

@@ -76,20 +76,19 @@ impl Store {
         self.usage.bytes() < before
     }
 
-    /// Drops the oldest undelivered messages of an exclusive queue until it holds at most `bytes`.
+    /// Drops the newest undelivered messages of an exclusive queue until it holds at most `bytes`.
     pub(super) fn trim(&mut self, id: QueueId, bytes: usize) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
-        let before = queue.dropped;
-        queue.shrink_to(bytes, &mut self.usage);
-        self.dropped += queue.dropped - before;
-        self.wait_lists.note_change(&queue.name);
-        if before == 0 && queue.dropped > 0 {
+        let had_gap = queue.has_gap();
+        self.dropped += queue.shrink_to(bytes, &mut self.usage);
+        if !had_gap && queue.has_gap() {
             let owner = queue.owner.and_then(|owner| self.sessions.get(&owner));
             warn!(
                 session = owner.map(|owner| &owner.name),
                 queue = %queue.name,
-                "slow consumer: its oldest messages are dropped; see --max-queue-size and --memory"
+                "slow consumer: its subscription ends after its backlog; see --max-queue-size and --memory"
             );
         }
+        self.dispatch(id);
     }
 }

@@ -28,7 +28,7 @@ fn send(destination: &str, len: usize) -> Vec<MemoryStep> {
     let plan = Planner::new(PlannerConfig::default()).send(frame.headers(), names::queue);
     let body = Bytes::from(vec![b'x'; len]);
     let message = Some(Outgoing { headers: frame.headers(), body: &body });
-    steps(vec![Job::Carry { plan: plan.unwrap(), message }])
+    steps(vec![Job::Carry { plan: plan.unwrap(), message }]).unwrap()
 }
 
 fn subscribe(store: &mut Store, destination: &str) -> SessionId {
@@ -49,7 +49,7 @@ fn add_subscription(
     let frame =
         headers.iter().fold(frame, |frame, (name, value)| frame.header(name, value)).build();
     let plan = Planner::new(PlannerConfig::default()).subscribe(frame.headers(), names::queue);
-    let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }]);
+    let steps = steps(vec![Job::Carry { plan: plan.unwrap(), message: None }]).unwrap();
     assert_eq!(store.perform(session, steps), Some(Ok(())));
 }
 
@@ -60,7 +60,7 @@ fn fetch(store: &mut Store, session: SessionId) -> Option<Token> {
     store.put_back(session, fetched);
     match first {
         Mail::Message(message) => Some(message.token),
-        Mail::Cancelled(_) => None,
+        Mail::Cancelled(_) | Mail::Overflowed(_) => None,
     }
 }
 
@@ -174,11 +174,6 @@ fn is_done(store: &mut Store, session: SessionId) -> bool {
     store.take_result(session).map(Result::unwrap).is_some()
 }
 
-fn dropped(store: &Store) -> u64 {
-    assert_eq!(store.dropped, store.queues.values().map(|queue| queue.dropped).sum::<u64>());
-    store.dropped
-}
-
 #[test]
 fn backlog_does_not_starve_other_subscriptions() {
     for destinations in [["/queue/bulk", "/topic/control"], ["/topic/control", "/queue/bulk"]] {
@@ -247,8 +242,8 @@ fn blocked_subscriber_loses_messages_and_delays_no_sender() {
             );
             store.set_congested(session, mode == "auto");
             assert_eq!(fill(&mut store, sender, "/topic/a", 1000, 500), 500);
-            assert!(dropped(&store) > 400);
-            assert_eq!(drain(&mut store, session) as u64, 500 - dropped(&store));
+            assert!(store.dropped > 400);
+            assert_eq!(drain(&mut store, session) as u64, 500 - store.dropped);
         }
     }
 }
@@ -280,7 +275,7 @@ fn subscriber_that_never_acknowledges_delays_a_sender_only_briefly() {
         assert_eq!(is_done(&mut store, sender), is_accepted);
     }
     assert_eq!(fill(&mut store, sender, "/topic/a", 5000, 9), 9);
-    assert_eq!(dropped(&store), 10);
+    assert_eq!(store.dropped, 10);
 }
 
 #[test]
@@ -300,14 +295,14 @@ fn every_memory_shortage_reclaims_from_stalled_subscribers() {
         }
         assert_eq!(fill(&mut store, sender, destination, 9000, 1), 0);
         for check in 0..2 {
-            assert!(!is_done(&mut store, sender) && dropped(&store) == 0);
+            assert!(!is_done(&mut store, sender) && store.dropped == 0);
             store.check_wait(sender, Instant::now() + STALL_CHECK * check);
         }
         assert!(is_done(&mut store, sender), "{destination}");
         // Only what was needed is dropped, and the next shortage does not wait for another check.
-        let before = dropped(&store);
+        let before = store.dropped;
         assert_eq!(fill(&mut store, sender, "/queue/b", 9000, 20), 20);
-        assert!(dropped(&store) > before);
+        assert!(store.dropped > before);
     }
 }
 

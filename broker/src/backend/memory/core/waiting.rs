@@ -30,8 +30,9 @@ impl Store {
     pub(in crate::backend::memory) fn perform(
         &mut self,
         session: SessionId,
-        steps: Vec<MemoryStep>,
+        mut steps: Vec<MemoryStep>,
     ) -> Option<Performed> {
+        self.add_dead_letters(&mut steps);
         let arrival = self.generate_id();
         let result = self.attempt(arrival, Sender::new(session), steps);
         self.serve_waiting();

@@ -1,0 +1,62 @@
+//! What earlier releases have left in RabbitMQ must open whole. These names and headers never change.
+
+use lapin::BasicProperties;
+use lapin::options::{
+    BasicPublishOptions, ConfirmSelectOptions, QueueBindOptions, QueueDeclareOptions,
+};
+use lapin::types::{AMQPValue, FieldTable};
+
+use crate::amqp::{amqp, start};
+use crate::support::header;
+
+/// Each `id`, and the queue that 0.1.0 and 0.1.27 declared for it when built with Rust 1.95.
+const STORED: [(&str, &str); 5] = [
+    ("it's \"é\"-日本", r#"stomp-durable-"amq.topic"-"stored"-"it's \"é\"-日本""#),
+    ("ที่", r#"stomp-durable-"amq.topic"-"stored"-"ท\u{e35}\u{e48}""#),
+    ("ｶﾞｽ", r#"stomp-durable-"amq.topic"-"stored"-"ｶ\u{ff9e}ｽ""#),
+    // An emoji of Unicode 17, and a code point that it leaves unassigned.
+    ("\u{1faea}", "stomp-durable-\"amq.topic\"-\"stored\"-\"\u{1faea}\""),
+    ("\u{1faeb}", r#"stomp-durable-"amq.topic"-"stored"-"\u{1faeb}""#),
+];
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn durable_subscriber_finds_the_backlog_of_an_earlier_release() {
+    const SPELLING: &str = "/exchange/amq.topic/stored";
+    let broker = start().await;
+    let connection = amqp().await;
+    let channel = connection.create_channel().await.unwrap();
+    channel.confirm_select(ConfirmSelectOptions::default()).await.unwrap();
+    for (_, queue) in STORED {
+        let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
+        channel.queue_declare(queue.into(), durable, FieldTable::default()).await.unwrap();
+        let options = QueueBindOptions::default();
+        channel
+            .queue_bind(
+                queue.into(),
+                "amq.topic".into(),
+                "stored".into(),
+                options,
+                FieldTable::default(),
+            )
+            .await
+            .unwrap();
+    }
+    let mut table = FieldTable::default();
+    table.insert("x-stomp-destination".into(), AMQPValue::LongString(SPELLING.into()));
+    let properties = BasicProperties::default().with_headers(table);
+    let options = BasicPublishOptions::default();
+    let publish =
+        channel.basic_publish("amq.topic".into(), "stored".into(), options, b"backlog", properties);
+    publish.await.unwrap().await.unwrap();
+
+    let mut wire = broker.session().await;
+    for (id, _) in STORED {
+        let durable = format!("id:{id}\ndurable:true\nauto-delete:false\nreceipt:r");
+        wire.request(&format!("SUBSCRIBE\ndestination:/topic/stored\n{durable}\n\n\0")).await;
+        let message = wire.receive().await;
+        assert!(message.ends_with("\n\nbacklog"), "{id}: {message}");
+        assert_eq!(header(&message, "destination"), Some(SPELLING));
+        wire.request(&format!("UNSUBSCRIBE\n{durable}\n\n\0")).await;
+    }
+}
