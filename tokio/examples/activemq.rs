@@ -11,8 +11,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     client.subscribe("/topic/news").durable("news").await?.unsubscribe().await?;
 
     // The broker keeps this for the inactive subscription, as a JMS `TextMessage`.
-    let send = client.send("/topic/news").header("persistent", "true");
-    send.content_length(ContentLength::Omit).body("headline").await?;
+    client.send("/topic/news").content_length(ContentLength::Omit).body("headline").await?;
 
     let mut news = client.subscribe("/topic/news").durable("news").await?;
     println!("{:?}", news.next().await.ok_or("subscription ended")?.body());

@@ -8,10 +8,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address: Address = url.parse()?;
     eprintln!("waiting for the broker at {address}");
     let client = Config::recommended(address).connect().await?;
-    let send = client.send("orders").header("destination-type", "ANYCAST");
-    send.header("persistent", "true").body("order 1").await?;
+    client.send("/queue/orders").body("order 1").await?;
 
-    let mut orders = client.subscribe("orders").header("subscription-type", "ANYCAST").await?;
+    let mut orders = client.subscribe("/queue/orders").await?;
     let order = orders.next().await.ok_or("subscription ended")?;
     println!("{:?}", order.body());
     client.disconnect().await;

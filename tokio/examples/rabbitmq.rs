@@ -1,4 +1,4 @@
-//! Passes a persistent message through a RabbitMQ queue.
+//! Passes a message through a RabbitMQ queue.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
 use stomp_tokio::{Address, Config};
 
@@ -8,7 +8,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address: Address = url.parse()?;
     eprintln!("waiting for the broker at {address}");
     let client = Config::recommended(address).connect().await?;
-    client.send("/queue/orders").header("persistent", "true").body("order 1").await?;
+    client.send("/queue/orders").body("order 1").await?;
 
     let mut orders = client.subscribe("/queue/orders").await?;
     let order = orders.next().await.ok_or("subscription ended")?;

@@ -33,9 +33,8 @@ pub(crate) async fn work(config: Config) -> Result<(), Error> {
 /// Retries while the broker is down or blocked, so the message can arrive more than once.
 async fn publish(client: &Client, job: &Message, to: &str, body: &[u8]) -> Result<(), SendError> {
     loop {
-        // `Profile::Spring` turns receipts off. Spring confirms only relayed destinations.
-        let mut send = client.send(to).receipt(true);
-        send = send.header("persistent", "true").body(body.to_vec());
+        // `Profile::Spring` asks for receipts only under a relay's usual prefixes.
+        let mut send = client.send(to).receipt(true).body(body.to_vec());
         if let Some(id) = job.header("correlation-id") {
             send = send.header("correlation-id", id);
         }

@@ -92,16 +92,6 @@ impl Address {
         self
     }
 
-    /// Returns the parts that identify the broker: all but the credentials and the query.
-    pub(crate) fn location(&self) -> Self {
-        let mut location = self.clone();
-        location.credentials = None;
-        if let Some(url) = &mut location.websocket {
-            url.truncate(url.find('?').unwrap_or(url.len()));
-        }
-        location
-    }
-
     #[cfg(feature = "testing")]
     pub(crate) fn in_memory() -> Self {
         let host = "memory".to_owned();

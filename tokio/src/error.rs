@@ -86,6 +86,16 @@ pub enum EndReason {
         /// The [limit](crate::Subscribe::max_parked_len) that was exceeded, in bytes.
         max_parked_len: usize,
     },
+    /// On Artemis, the messages that one open transaction had [acknowledged](crate::Transaction::ack)
+    /// filled the subscription's window, and `next` still waited 30 s later. No message could have
+    /// arrived before the commit.
+    ///
+    /// You can still commit the transaction. Commit sooner, or raise the
+    /// [`prefetch`](crate::Subscribe::prefetch).
+    WindowFull {
+        /// The size of the window, in bytes.
+        window: usize,
+    },
     /// The broker refused the subscription when the client resubscribed after a reconnect.
     Rejected {
         /// The `message` header of the ERROR frame or, without one, the first line of its body.
@@ -104,10 +114,6 @@ pub enum EndReason {
 #[non_exhaustive]
 pub enum SendError {
     /// The broker sent an ERROR frame that the client attributes to this message.
-    ///
-    /// RabbitMQ's ERROR identifies no frame, so the client goes by the name in its text. If RabbitMQ
-    /// refuses a [`no_receipt`](crate::Send::no_receipt) message to `/exchange/x`, a pending one to
-    /// `/queue/x` gets this error.
     Rejected {
         /// The `message` header of the ERROR frame or, without one, the first line of its body.
         message: String,
@@ -122,12 +128,37 @@ pub enum SendError {
     /// No receipt arrived within [`receipt_timeout`](crate::Config::receipt_timeout). The broker may still
     /// process the message.
     TimedOut,
+    /// Spring's [relay](crate::Profile::Spring) sent no receipt within 30 s, or within
+    /// [`receipt_timeout`](crate::Config::receipt_timeout). The message may still be processed.
+    ///
+    /// If only a controller handles the destination, none will ever come. Call
+    /// [`no_receipt`](crate::Send::no_receipt) there, or `receipt(false)` on a request or in a transaction.
+    NoReceipt,
     /// The message was not sent, because it is invalid or exceeds a limit of the client.
     Refused(RequestError),
+    /// The message was not sent, because this server would lose it without an error.
+    Undeliverable(Undeliverable),
     /// The message was not sent, because the client disconnected or gave up reconnecting.
     Closed,
     /// The message was not sent, because it [expired](crate::Send::expires) while it waited in the client.
     Expired,
+}
+
+/// The reason a server would lose a message. See [`SendError::Undeliverable`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Undeliverable {
+    /// The body is not UTF-8, and Spring's simple broker would [corrupt it](crate::guide::servers#binary-bodies)
+    /// with this `content-type`. Set none, or `application/octet-stream`.
+    BinaryWithOtherType,
+    /// The body is not UTF-8, and ActiveMQ's WebSocket would drop it. Use TCP.
+    BinaryOverWebSocket,
+    /// A topic's message is [forwarded](crate::Send::forward) to `/queue/ADDRESS::QUEUE`, with the topic's
+    /// address. If that is a queue of the topic, Artemis discards the copy. Write `/topic/ADDRESS::QUEUE`.
+    ///
+    /// The copy is sent if you set its `destination-type`, or if this client subscribes to the same
+    /// name with `subscription-type:ANYCAST`.
+    TopicQueue,
 }
 
 /// The error returned by calls such as `subscribe`, `ack`, `commit` and `request`.
@@ -152,8 +183,12 @@ pub enum Error {
     /// The message was not sent, because it [expired](crate::Send::expires). This is the conversion of
     /// [`SendError::Expired`].
     Expired,
+    /// Spring's relay did not confirm a message. See [`SendError::NoReceipt`].
+    NoReceipt,
     /// The request was not sent, because it is invalid or exceeds a limit of the client.
     Refused(RequestError),
+    /// The message was not sent, because this server would lose it without an error.
+    Undeliverable(Undeliverable),
     /// The client disconnected or gave up reconnecting.
     Closed,
     /// The acknowledgement or UNSUBSCRIBE was not sent, because it cannot take effect: the subscription has
@@ -184,8 +219,10 @@ pub(crate) enum CallError {
         received: bool,
     },
     TimedOut,
+    NoReceipt,
     Expired,
     Refused(RequestError),
+    Undeliverable(Undeliverable),
     Closed,
     Stale,
     NackWouldDiscard,
@@ -221,6 +258,8 @@ impl From<CallError> for SendError {
             CallError::TimedOut => Self::TimedOut,
             CallError::Expired => Self::Expired,
             CallError::Refused(error) => Self::Refused(error),
+            CallError::NoReceipt => Self::NoReceipt,
+            CallError::Undeliverable(cause) => Self::Undeliverable(cause),
             CallError::Closed => Self::Closed,
             CallError::Stale | CallError::NackWouldDiscard | CallError::MissingClientId => {
                 debug_assert!(false, "a SEND cannot fail with {error:?}");
@@ -249,6 +288,8 @@ impl From<SendError> for Error {
             SendError::TimedOut => Self::TimedOut,
             SendError::Expired => Self::Expired,
             SendError::Refused(error) => Self::Refused(error),
+            SendError::NoReceipt => Self::NoReceipt,
+            SendError::Undeliverable(cause) => Self::Undeliverable(cause),
             SendError::Closed => Self::Closed,
         }
     }
@@ -325,9 +366,32 @@ impl fmt::Display for SendError {
             Self::TimedOut => {
                 f.write_str("broker did not confirm the message in time (`receipt_timeout`)")
             }
+            Self::NoReceipt => f.write_str(
+                "Spring's relay did not confirm the message; if only a controller handles its \
+                 destination, use `no_receipt` or `receipt(false)`",
+            ),
             Self::Refused(error) => write!(f, "message was not sent: {error}"),
+            Self::Undeliverable(cause) => write!(f, "message was not sent: {cause}"),
             Self::Closed => f.write_str("message was not sent: client is closed"),
         }
+    }
+}
+
+impl fmt::Display for Undeliverable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::BinaryWithOtherType => {
+                "Spring corrupts a body that is not UTF-8, unless its `content-type` is \
+                 `application/octet-stream`"
+            }
+            Self::BinaryOverWebSocket => {
+                "ActiveMQ's WebSocket drops a body that is not UTF-8; connect over TCP"
+            }
+            Self::TopicQueue => {
+                "Artemis can discard a topic's message for `/queue/ADDRESS::QUEUE`; name a topic's \
+                 queue `/topic/ADDRESS::QUEUE`, or set `destination-type`"
+            }
+        })
     }
 }
 
@@ -337,6 +401,8 @@ impl fmt::Display for Error {
             Self::Rejected { message, explanation } => refusal(f, "request", message, explanation),
             Self::ConnectionLost => f.write_str("connection lost"),
             Self::Expired => SendError::Expired.fmt(f),
+            Self::NoReceipt => SendError::NoReceipt.fmt(f),
+            Self::Undeliverable(cause) => SendError::Undeliverable(*cause).fmt(f),
             Self::Stale => f.write_str(
                 "subscription has ended, or the message is already settled or belongs to another client",
             ),
@@ -381,6 +447,11 @@ impl fmt::Display for EndReason {
                 f,
                 "more than {max_parked_len} bytes of messages waited for the application; \
                  use `ack_on_take`, acknowledge with a `prefetch`, or raise `max_parked_len`"
+            ),
+            Self::WindowFull { window } => write!(
+                f,
+                "the messages of an open transaction fill Artemis's window of {window} bytes; \
+                 commit sooner, or raise `prefetch`"
             ),
             Self::Rejected { message, explanation } => {
                 refusal(f, "subscription", message, explanation)

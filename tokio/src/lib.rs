@@ -74,12 +74,10 @@ pub mod testing;
 pub mod guide {
     /// [a-durable-subscription-misses-messages]: crate::guide::pitfalls#a-durable-subscription-misses-messages
     /// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack
-    /// [a-queue-behaves-like-a-topic]: crate::guide::pitfalls#a-queue-behaves-like-a-topic
     /// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
     /// [a-reply-or-a-topic-message-ends-the-session-while-a-node-is-down]: crate::guide::pitfalls#a-reply-or-a-topic-message-ends-the-session-while-a-node-is-down
     /// [a-worker]: crate#a-worker
     /// [acknowledgements-and-aborts-have-no-effect]: crate::guide::pitfalls#acknowledgements-and-aborts-have-no-effect
-    /// [an-abort-does-not-return-an-acknowledged-message]: crate::guide::pitfalls#an-abort-does-not-return-an-acknowledged-message
     /// [ending-a-subscription-without-receiving-another-job]: crate::guide::pitfalls#ending-a-subscription-without-receiving-another-job
     /// [messages-are-reordered-or-the-first-reply-is-missed]: crate::guide::pitfalls#messages-are-reordered-or-the-first-reply-is-missed
     /// [pitfalls-page]: crate::guide::pitfalls
@@ -102,7 +100,7 @@ pub use client::{
 pub use config::{Config, Resend};
 pub use credentials::Credentials;
 pub use driver::Driver;
-pub use error::{ConnectError, EndReason, Error, Failure, SendError};
+pub use error::{ConnectError, EndReason, Error, Failure, SendError, Undeliverable};
 pub use events::{ConnectionEvent, State, Status};
 pub use profile::{ErrorClass, Profile};
 pub use status::SubscriptionStatus;

@@ -1,4 +1,4 @@
-"""Runs stomp-tokio's contract suite, its crash test and its recipes against real servers."""
+"""Runs stomp-tokio's contract suite, its crash tests and its recipes against real servers."""
 
 import copy
 import os
@@ -6,14 +6,14 @@ import re
 import signal
 import time
 import urllib.parse
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from harness import place
 from harness.ports import Ports
 from harness.process import ProcessError, output_of, running
-from peers.activemq import ActiveMq
+from peers.activemq import ActiveMq, activemq
 from peers.artemis import artemis
 from peers.rabbitmq import RabbitMq, rabbitmq
 from peers.spring import spring
@@ -54,7 +54,8 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
             "STOMP_ARTEMIS": stomp_url(acceptors.prefixed),
             "STOMP_ARTEMIS_JMS": stomp_url(acceptors.jms),
             "STOMP_ARTEMIS_MULTICAST": stomp_url(acceptors.stock),
-            "STOMP_ARTEMIS_WS": websocket_url(acceptors.prefixed),
+            # The suite thus covers both acceptors and both transports with two runs of each check.
+            "STOMP_ARTEMIS_WS": websocket_url(acceptors.stock),
             "STOMP_GATEWAY": stomp_url(broker),
             "STOMP_RABBITMQ": stomp_url(rabbit.tcp),
             "STOMP_RABBITMQCTL": rabbit.control,
@@ -71,7 +72,7 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> None:
     """Runs the contract suite, and checks that it used every server."""
-    skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", *LONG_WAITS)
+    skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", "restarts::", *LONG_WAITS)
     out = run_suite(urls, *(f"--skip={name}" for name in skipped))
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
@@ -97,7 +98,7 @@ def run_suite(urls: dict[str, str], *filters: str) -> str:
 
 
 def check_recipes(urls: dict[str, str]) -> None:
-    """Runs the programs of the guide. The Artemis recipe must work without an anycast prefix."""
+    """Runs the programs of the guide. The Artemis recipe must work on the stock acceptor."""
     env = {**urls, "STOMP_ARTEMIS": urls["STOMP_ARTEMIS_MULTICAST"]}
     suites = ("--test", "readme", "--test", "programs")
     status, out, err = output_of([*CARGO_TEST, *suites, "--", "--ignored"], env, TIMEOUT)
@@ -107,25 +108,41 @@ def check_recipes(urls: dict[str, str]) -> None:
     print("ok    recipes ", *passed, flush=True)
 
 
+def check_restarts(folder: Path, ports: Ports) -> None:
+    """Counts the confirmed messages after a SIGKILL, on a new instance of each server."""
+    for name, start, port in (
+        ("RabbitMQ", rabbitmq, lambda server: server.tcp),
+        ("ActiveMQ", activemq, lambda server: server.tcp),
+        ("Artemis", artemis, lambda server: server.stock),
+    ):
+        summary = _run_with_kills("restarts::", folder / f"restarts-{name}", ports, start, port)
+        print(f"ok    restart  {name}  {summary}", flush=True)
+
+
 def check_crashes(folder: Path, ports: Ports) -> None:
-    """Runs the transactional worker on a node of its own, and kills the node whenever the worker asks."""
-    base = folder / "crashes"
-    log = base / "worker.log"
-    with ExitStack() as node:
-        # Each copy hands out the same ports, so the node comes back with its name and its data.
-        rabbit = node.enter_context(rabbitmq(base, copy.copy(ports)))
-        env = {"STOMP_CRASHING_RABBITMQ": stomp_url(rabbit.tcp)}
-        command = [*SUITE, "--nocapture", "crashes::"]
-        with running(command, log, lambda: "running 1 test" in log.read_text(), env, TIMEOUT):
+    """Runs the transactional worker on a RabbitMQ node of its own."""
+    summary = _run_with_kills("crashes::", folder / "crashes", ports, rabbitmq, lambda server: server.tcp)
+    print(f"ok    crashes  RabbitMQ  {summary}", flush=True)
+
+
+def _run_with_kills(test: str, base: Path, ports: Ports, start: Callable, port: Callable) -> str:
+    """Runs a test, and kills and restarts its server whenever the test asks. Returns the test's summary."""
+    base.mkdir()
+    log = base / "test.log"
+    with ExitStack() as instance:
+        # Each copy hands out the same ports, so the server comes back with its name and its data.
+        server = instance.enter_context(start(base, copy.copy(ports)))
+        env = {"STOMP_CRASHING": stomp_url(port(server))}
+        with running([*SUITE, "--nocapture", test], log, lambda: "running 1 test" in log.read_text(), env, TIMEOUT):
             kills, deadline = 0, time.monotonic() + TIMEOUT
             while "test result:" not in (output := log.read_text()) and time.monotonic() < deadline:
                 if output.count(KILL_REQUEST) > kills:
-                    os.kill(rabbit.pid, signal.SIGKILL)
-                    node.close()
-                    rabbit = node.enter_context(rabbitmq(base, copy.copy(ports)))
+                    os.kill(server.pid, signal.SIGKILL)
+                    instance.close()
+                    server = instance.enter_context(start(base, copy.copy(ports)))
                     kills, deadline = kills + 1, time.monotonic() + TIMEOUT
                 time.sleep(0.05)
     summary = re.search("summary: (.*)", output)
     if "test result: ok" not in output or not summary:
-        raise ProcessError(f"the transactional worker failed after {kills} kills:\n{output}")
-    print(f"ok    crashes  {rabbit.name}  {summary[1]}", flush=True)
+        raise ProcessError(f"{test} failed in {base.name} after {kills} kills:\n{output}")
+    return summary[1]

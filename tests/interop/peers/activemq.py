@@ -39,7 +39,7 @@ def install_activemq():
 def activemq(folder, ports, heap="256m", in_memory=False):
     """Starts a broker with its data in `folder`. With `in_memory`, it has no store, topic policy or WebSocket."""
     base = folder / "activemq"
-    base.mkdir()
+    base.mkdir(exist_ok=True)
     log = base / "out.log"
     tcp, ws = ports.take(), None
     if in_memory:

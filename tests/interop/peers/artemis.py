@@ -23,6 +23,7 @@ class Artemis:
     prefixed: int
     # Also with the schemes of JMS as prefixes.
     jms: int
+    pid: int
 
 
 def install_artemis() -> None:
@@ -48,5 +49,5 @@ def artemis(folder: Path, ports: Ports, max_disk_usage: int = 100) -> Iterator[A
     # The contract suite's backlogs do not fit into a smaller heap.
     command = [*JARS.java("1g"), *(f"-D{name}={value}" for name, value in properties.items())]
     command += ["Artemis", (SOURCES / "broker.xml").as_uri()]
-    with running(command, log, lambda: "server started" in log.read_text(errors="replace"), timeout=180):
-        yield Artemis(stock, prefixed, jms)
+    with running(command, log, lambda: "server started" in log.read_text(errors="replace"), timeout=180) as pid:
+        yield Artemis(stock, prefixed, jms, pid)

@@ -5,7 +5,6 @@ use stomp_proto::Headers;
 use stomp_proto::codec::ContentLength;
 
 use super::message::Message;
-use crate::task::Shared;
 use crate::task::call::OutgoingMessage;
 
 /// A forwarded body up to this many bytes is copied, because it can be a small part of its read
@@ -24,7 +23,7 @@ const SESSION_HEADERS: [&str; 7] = [
 ];
 
 /// RabbitMQ declares the destination of a SEND with these flags.
-const QUEUE_FLAGS: [&str; 3] = ["durable", "auto-delete", "exclusive"];
+const QUEUE_FLAGS: [&str; 4] = ["durable", "persistent", "auto-delete", "exclusive"];
 
 /// RabbitMQ declares the destination of a SEND with these arguments. A test compares them with those
 /// of `stomp_proto::destination`.
@@ -42,8 +41,9 @@ const QUEUE_ARGUMENTS: [&str; 11] = [
     "x-stream-filter-size-bytes",
 ];
 
-/// The headers that apply only to the original message: its expiry, sender, schedule and deliveries.
-const ORIGINAL_HEADERS: [&str; 9] = [
+/// The headers that apply only to the original message: its expiry, sender, deliveries, schedule
+/// and duplicate id.
+const ORIGINAL_HEADERS: [&str; 10] = [
     "expiration",
     "expires",
     "user-id",
@@ -53,6 +53,7 @@ const ORIGINAL_HEADERS: [&str; 9] = [
     "x-stream-offset",
     "scheduledJobId",
     "_AMQ_SCHED_DELIVERY",
+    "_AMQ_DUPL_ID",
 ];
 
 /// The contents of a [`Send`](crate::Send) or a [`TransactionSend`](crate::TransactionSend).
@@ -83,16 +84,17 @@ impl Draft {
         }
     }
 
-    pub(super) fn forward(&mut self, original: &Message, sender: &Shared) {
-        let is_same_broker = sender.has_same_broker(&original.shared);
+    pub(super) fn forward(&mut self, original: &Message) {
         let body = original.body();
         self.message.body = if body.len() <= MAX_COPIED_BODY_LEN {
             Bytes::copy_from_slice(body)
         } else {
             body.clone()
         };
+        self.message.may_miss_topic_queue =
+            may_miss_topic_queue(original.headers(), &self.message.destination);
         self.forwarded = Some(Forwarded {
-            headers: forwardable(original.headers(), &self.message.destination, is_same_broker),
+            headers: forwardable(original.headers(), &self.message.destination, body.len()),
             had_length: original.header("content-length").is_some(),
         });
     }
@@ -124,29 +126,23 @@ impl Draft {
 }
 
 /// Copies the headers that are safe to send to `destination`.
-fn forwardable(
-    headers: Headers<'_>,
-    destination: &str,
-    is_same_broker: bool,
-) -> Vec<(String, String)> {
-    // RabbitMQ also reads this header as `durable`, so `false` would declare an exclusive queue.
-    let is_persistent = headers.get("persistent").as_deref() == Some("true");
-    // Artemis discards a message whose duplicate id the address has seen. A bridge to any other
-    // address or broker relies on that.
-    let is_returning = is_same_broker && has_been_at(headers, destination);
-    // The prefix of `ADDRESS::QUEUE` need not match the address's type, which the message has.
-    let has_right_type = is_same_broker && names_queue_of_own_address(headers, destination);
+fn forwardable(headers: Headers<'_>, destination: &str, body_len: usize) -> Vec<(String, String)> {
     let omitted: [&[&str]; 4] =
         [&SESSION_HEADERS, &QUEUE_FLAGS, &QUEUE_ARGUMENTS, &ORIGINAL_HEADERS];
     let mut copies = Vec::new();
     for header in headers {
         let name = header.name();
         let is_omitted = match &*name {
-            "persistent" => !is_persistent,
+            // On Artemis the wrong type loses the message. Only a new queue needs the original's.
             "destination-type" => {
-                !has_right_type && contradicts_prefix(&header.value(), destination)
+                header.value() == "MULTICAST"
+                    || destination.starts_with("/topic/")
+                    || destination.contains("://")
             }
-            "_AMQ_DUPL_ID" => is_returning,
+            // Since 2.55 Artemis decompresses a body, but leaves the headers that call it compressed.
+            "_AMQ_LARGE_COMPRESSED" | "_AMQ_LARGE_SIZE" => {
+                headers.get("_AMQ_LARGE_SIZE").is_some_and(|len| len.parse() == Ok(body_len))
+            }
             name => omitted.iter().any(|names| names.contains(&name)),
         };
         if !is_omitted {
@@ -156,36 +152,13 @@ fn forwardable(
     copies
 }
 
-/// On Artemis, `destination-type` overrides the prefix, so the wrong one loses the message. A name
-/// without a prefix can need the header.
-fn contradicts_prefix(destination_type: &str, destination: &str) -> bool {
-    match destination_type {
-        "MULTICAST" => destination.starts_with("/queue/"),
-        "ANYCAST" => destination.starts_with("/topic/"),
-        _ => false,
-    }
-}
-
-/// Returns whether `destination` is the address of a message, or its address before it expired or
-/// became a dead letter.
-fn has_been_at(headers: Headers<'_>, destination: &str) -> bool {
-    ["destination", "_AMQ_ORIG_ADDRESS"]
-        .into_iter()
-        .filter_map(|name| headers.get(name))
-        .any(|earlier| address(&earlier) == address(destination))
-}
-
-/// Returns whether `destination` is `ADDRESS::QUEUE`, with the address of the message.
-fn names_queue_of_own_address(headers: Headers<'_>, destination: &str) -> bool {
-    destination.contains("::")
-        && headers.get("destination").is_some_and(|own| address(&own) == address(destination))
-}
-
-/// Returns a destination without its prefix, and without the queue of `ADDRESS::QUEUE`.
-fn address(destination: &str) -> &str {
-    let name = destination.strip_prefix("/queue/").or_else(|| destination.strip_prefix("/topic/"));
-    let name = name.unwrap_or(destination);
-    name.split_once("::").map_or(name, |(address, _)| address)
+/// Returns whether a topic's message goes to `/queue/ADDRESS::QUEUE`, with the topic's own address.
+fn may_miss_topic_queue(headers: Headers<'_>, destination: &str) -> bool {
+    let qualified = destination.strip_prefix("/queue/").and_then(|name| name.split_once("::"));
+    let Some((address, _queue)) = qualified else { return false };
+    let source = headers.get("destination").unwrap_or_default();
+    let own_address = source.trim_start_matches("/topic/").trim_start_matches("/queue/");
+    own_address == address && headers.get("destination-type").as_deref() == Some("MULTICAST")
 }
 
 fn is_text(body: &[u8]) -> bool {

@@ -24,6 +24,8 @@ use crate::task::{Claim, Shared};
 /// All requests of a client share one [reply queue](crate::Config::reply_queue), which you have to
 /// set for Spring and Artemis.
 ///
+/// A request is [persistent](crate::Send::persistent), unless you add the header `persistent:false`.
+///
 /// A temporary queue ends with its session, so a request that was sent fails with
 /// [`Error::ConnectionLost`] when the session ends, unless it is [resent](crate::Config::resend).
 #[must_use = "a request is sent when it is awaited"]
@@ -70,7 +72,7 @@ impl<'a> Request<'a> {
     /// [`Send::receipt`](crate::Send::receipt). The reply is awaited either way. The default is
     /// [`Config::receipts`](crate::Config::receipts).
     pub fn receipt(mut self, has_receipt: bool) -> Self {
-        self.message.has_receipt = has_receipt;
+        self.message.choose_receipt(has_receipt);
         self
     }
 

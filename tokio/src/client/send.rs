@@ -26,6 +26,9 @@ use crate::task::signals::LossCursor;
 /// Concurrent sends do not wait for each other; up to
 /// [`max_pending`](crate::Config::max_pending) are unconfirmed at a time.
 ///
+/// A message is [persistent](Self::persistent) by default, so its queue keeps it when the broker
+/// restarts.
+///
 /// Messages outside transactions are written in the order in which their futures are first polled,
 /// also after a reconnect. Spring may still process them out of order.
 ///
@@ -79,6 +82,20 @@ impl<'a> Send<'a> {
         self
     }
 
+    /// Sets whether the broker writes the message to disk. The default is `true`.
+    ///
+    /// Pass `false` for speed, or for a feed that may drop messages. A restart of the broker then
+    /// loses the message. Awaited one by one, such sends are several times faster. ActiveMQ also
+    /// discards them when they expire or a topic drops them, whereas it keeps persistent ones in
+    /// `ActiveMQ.DLQ`.
+    ///
+    /// This sets the header `persistent`, which you can add to a request or a transaction's message
+    /// too. The client omits `persistent:false` on RabbitMQ, where it would make the queue exclusive.
+    /// To declare a queue that is not durable, add the header `durable:false`.
+    pub fn persistent(self, is_persistent: bool) -> Self {
+        self.remove_header("persistent").header("persistent", is_persistent.to_string())
+    }
+
     /// Removes the headers with this name that you have added so far, and keeps
     /// [`forward`](Self::forward) from copying any, whether you call it earlier or later.
     ///
@@ -101,10 +118,7 @@ impl<'a> Send<'a> {
     /// # let subscribe = client.subscribe("/queue/jobs").ack_mode(stomp_tokio::AckMode::ClientIndividual);
     /// # let mut jobs = subscribe.await?;
     /// # let job = jobs.next().await.unwrap();
-    /// let copy = client.send("/queue/jobs.failed").forward(&job);
-    /// // Artemis can lose a copy without these two calls.
-    /// let copy = copy.header("destination-type", "ANYCAST").remove_header("_AMQ_DUPL_ID");
-    /// copy.header("persistent", "true").await?;
+    /// client.send("/queue/jobs.failed").forward(&job).await?;
     /// job.ack().await?;
     /// # client.disconnect().await;
     /// # assert_eq!(broker.received()[0].body(), "job 1");
@@ -125,36 +139,26 @@ impl<'a> Send<'a> {
     /// | headers | reason |
     /// |---|---|
     /// | `destination`, `message-id`, `subscription`, `ack`, `receipt`, `transaction` | They belong to the session that received the message. |
-    /// | `durable`, `auto-delete`, `exclusive`, and `persistent` unless it is `true` | RabbitMQ would declare the new queue with these flags, and could delete it along with the copy. |
+    /// | `durable`, `persistent`, `auto-delete`, `exclusive` | RabbitMQ would declare the new queue with these flags, and could delete it along with the copy. |
     /// | `x-queue-type`, `x-dead-letter-exchange`, `x-dead-letter-routing-key`, `x-max-age`, `x-expires`, `x-message-ttl`, `x-max-length`, `x-max-length-bytes`, `x-max-priority`, `x-stream-max-segment-size-bytes`, `x-stream-filter-size-bytes` | RabbitMQ would declare the new queue with these arguments. |
     /// | `expiration`, `expires` | The copy would expire. Set an expiry again if you want one. |
     /// | `user-id` | RabbitMQ ends the session if it names another user. |
     /// | `redelivered`, `x-delivery-count`, `x-acquired-count`, `x-stream-offset`, `scheduledJobId` | They describe the delivery of the original. |
     /// | `_AMQ_SCHED_DELIVERY` | On Artemis it would override a new delay. |
-    /// | `destination-type`, if it is `MULTICAST` for `/queue/…` or `ANYCAST` for `/topic/…` | On Artemis it would override the prefix, and the copy would be lost. |
-    /// | `_AMQ_DUPL_ID`, if the copy returns to its address on the same broker | Artemis would discard the copy as a duplicate. |
-    ///
-    /// A copy returns to its address if you send it to the original's `destination` or
-    /// `_AMQ_ORIG_ADDRESS`. Addresses are compared without the prefixes `/queue/` and `/topic/`, and
-    /// without the `::QUEUE` of a qualified name. `destination-type` is always copied if you send to
-    /// `ADDRESS::QUEUE` on the same broker, and `ADDRESS` is that of the original's `destination`.
-    ///
-    /// The broker counts as the same if this client received the message, or if neither client has a
-    /// [connector](crate::Config::connector) and their lists of addresses are equal apart from
-    /// credentials and query.
+    /// | `_AMQ_DUPL_ID` | Artemis would discard a retry as a duplicate. Set it again if the destination should discard a repeated copy. |
+    /// | `destination-type`, if it is `MULTICAST` or the copy goes to `/topic/…` or a JMS `reply-to` | On Artemis the wrong type would lose the copy. |
+    /// | `_AMQ_LARGE_COMPRESSED`, `_AMQ_LARGE_SIZE`, if Artemis has decompressed the body | Its Java client could not read the copy. |
     ///
     /// [Malformed lines](Message::malformed_headers) are dropped. Every other header is copied,
     /// **including a token such as `authorization`**: use [`remove_header`](Self::remove_header) to
-    /// leave it out. The copy is persistent only if the original is, so set `persistent:true` when you
-    /// send to a queue for failures.
+    /// leave it out.
     ///
     /// The copy lacks what the server does not show over STOMP, such as RabbitMQ's `x-death`. RabbitMQ
     /// [can refuse a copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes)
     /// of an AMQP producer's message, or one for a queue that has arguments.
     ///
-    /// **Artemis [can still confirm and discard a copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes).**
-    /// That depends on settings that no client can see. So on Artemis, always set `destination-type` on
-    /// the copy, and set or remove `_AMQ_DUPL_ID` yourself.
+    /// On Artemis, name a topic's queue `/topic/ADDRESS::QUEUE`. With `/queue/`, the copy is
+    /// [refused](crate::Undeliverable::TopicQueue).
     ///
     /// `content-length` is written if the original had it, even for an empty body. Otherwise it is
     /// written only if the body is not UTF-8 or contains a NUL. [`content_length`](Self::content_length)
@@ -165,7 +169,7 @@ impl<'a> Send<'a> {
     /// On ActiveMQ Classic, the copy leaves its message group and keeps `original-destination`.
     #[doc(alias = "relay")]
     pub fn forward(mut self, message: &Message) -> Self {
-        self.draft.forward(message, self.shared);
+        self.draft.forward(message);
         self
     }
 
@@ -200,10 +204,11 @@ impl<'a> Send<'a> {
     /// Sets whether this message asks for a receipt. The default is
     /// [`Config::receipts`](crate::Config::receipts).
     ///
-    /// Spring's broker relay, for example, confirms messages to `/queue` but not to `/app`. See
-    /// [`no_receipt`](Self::no_receipt) for what `Ok` means without one.
+    /// Behind Spring's relay, pass `true` for a broker's prefix that the
+    /// [profile](crate::Profile::Spring) does not know. See [`no_receipt`](Self::no_receipt) for what
+    /// `Ok` means without a receipt.
     pub fn receipt(mut self, has_receipt: bool) -> Self {
-        self.draft.message.has_receipt = has_receipt;
+        self.draft.message.choose_receipt(has_receipt);
         self
     }
 

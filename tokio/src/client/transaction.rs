@@ -29,9 +29,9 @@ use crate::task::unacked::Verdict;
 /// # let mut jobs = subscribe.await?;
 /// # let job = jobs.next().await.unwrap();
 /// let transaction = client.begin().await?;
-/// transaction.send("/queue/results").header("persistent", "true").body("done").await?;
+/// transaction.send("/queue/results").body("done").await?;
+/// transaction.ack(&job).await?;
 /// transaction.commit().await?;
-/// job.ack().await?;
 /// # client.disconnect().await;
 /// # assert_eq!((broker.waiting("/queue/jobs"), broker.waiting("/queue/results")), (0, 1));
 /// # Ok(())
@@ -40,18 +40,16 @@ use crate::task::unacked::Verdict;
 ///
 /// # Atomicity depends on the broker
 ///
-/// * After a failed commit, RabbitMQ and ActiveMQ may have applied a part of the transaction. **If
-///   they refuse a job's result, they can still apply its ACK, and the job is lost.** To prevent
-///   that, call [`Message::ack`] after the commit has succeeded, instead of [`Transaction::ack`].
+/// * After a failed commit, RabbitMQ and Artemis may have stored some of the messages. A job that the
+///   transaction [acknowledges](Self::ack) is then delivered again.
 /// * After a crash, RabbitMQ can redeliver a job although its commit has succeeded.
 /// * In `client` mode, a commit on ActiveMQ also applies the acknowledgements of the connection's
 ///   other open transactions. Use [`Transaction::hold_acks`].
 /// * In `client-individual` mode, ActiveMQ keeps every message that a transaction acknowledges,
 ///   until its heap is full. Use `client` mode with `hold_acks`, or acknowledge after the commit.
-/// * Artemis applies acknowledgements at once. See [`Transaction::hold_acks`].
 /// * Spring's simple broker ignores transactions, and delivers aborted messages.
-/// * Spring's broker relay can reorder frames, so that the broker
-///   [commits only some of the messages](crate::guide::pitfalls#a-transaction-through-springs-relay-is-stored-in-part).
+/// * Spring's broker relay can reorder frames, so that the commit fails and the broker
+///   [stores only some of the messages](crate::guide::pitfalls#a-transaction-through-springs-relay-is-stored-in-part).
 pub struct Transaction {
     claim: Claim,
     holds_acks: bool,
@@ -64,18 +62,10 @@ impl Transaction {
 
     /// Keeps later acknowledgements in the client, and writes them just before COMMIT.
     ///
-    /// Use this with Artemis, which applies an ACK at once. An abort would lose the message, and
-    /// acknowledging it again would end the session.
+    /// Use this with [ActiveMQ in `client` mode](Self#atomicity-depends-on-the-broker). On RabbitMQ and
+    /// Artemis it changes nothing, because the client [always holds them](Self::ack) there.
     ///
-    /// On Artemis the client writes them only after COMMIT and the transaction's messages are
-    /// confirmed, and [`commit`](Self::commit) waits until they are confirmed too. If it fails or
-    /// is dropped in between, the messages are published, but the acknowledged ones are delivered
-    /// again. Without [receipts](crate::Config::receipts) the client cannot wait, so a refused
-    /// message does not hold back the acknowledgements.
-    ///
-    /// Held messages count against the [prefetch](crate::Subscribe::prefetch), so a transaction
-    /// that waits for more messages than that stalls. An invalid NACK header is reported by
-    /// [`commit`](Self::commit), on Artemis after the messages are published.
+    /// An invalid NACK header is reported by [`commit`](Self::commit).
     #[must_use = "dropping the transaction aborts it"]
     pub fn hold_acks(mut self) -> Self {
         self.holds_acks = true;
@@ -94,10 +84,19 @@ impl Transaction {
 
     /// Acknowledges a message as part of the transaction.
     ///
-    /// The ACK [can take effect](Self#atomicity-depends-on-the-broker) although the commit fails.
+    /// The message is consumed only if the commit succeeds. After an abort it is unacknowledged again.
+    /// Until then it counts against the [prefetch](crate::Subscribe::prefetch), so commit before you
+    /// wait for more messages than that. Artemis limits bytes instead, by default to 10 KiB, and a
+    /// subscription that waits in vain there [ends](crate::EndReason::WindowFull).
     ///
-    /// After an abort the message is unacknowledged again. Artemis, and ActiveMQ in `client` mode,
-    /// [may need](Self#atomicity-depends-on-the-broker) [`hold_acks`](Self::hold_acks) for that.
+    /// RabbitMQ and Artemis would apply the ACK although they refuse one of the transaction's messages.
+    /// So the client holds it until those are confirmed, and `commit` then waits for its receipt too.
+    /// If `commit` fails or is dropped in between, the messages are published, and the job is
+    /// delivered again. On ActiveMQ, COMMIT waits for the messages' receipts instead.
+    ///
+    /// A refused message can still consume the job if it asks for no
+    /// [receipt](TransactionSend::receipt), or on RabbitMQ if you
+    /// [unsubscribe](crate::Subscription::unsubscribe) before the commit.
     ///
     /// # Errors
     ///
@@ -123,7 +122,8 @@ impl Transaction {
     ///
     /// # Errors
     ///
-    /// [`Error::Refused`] if a header is invalid. See [`Transaction::ack`] for the others.
+    /// [`Error::Refused`] if a header is invalid. If the client [holds](Self::ack) the NACK, `commit`
+    /// reports that instead, possibly after the messages are published. See [`Transaction::ack`] for the others.
     pub async fn nack_with(
         &self,
         message: &Message,
@@ -142,9 +142,9 @@ impl Transaction {
     ///
     /// * [`Error::Rejected`] if the client attributes an ERROR to COMMIT or one of the messages. The
     ///   broker may have [applied the rest](Self#atomicity-depends-on-the-broker).
-    /// * [`Error::ConnectionLost`] or [`Error::TimedOut`] if the outcome is unknown. A refused
-    ///   message can give `ConnectionLost` each time, so limit your retries. On Artemis you also
-    ///   get it if a held acknowledgement became stale during the commit.
+    /// * [`Error::ConnectionLost`], [`Error::TimedOut`] or [`Error::NoReceipt`] if the outcome is
+    ///   unknown. A refused message can give `ConnectionLost` each time, so limit your retries. You
+    ///   also get it if a held acknowledgement became stale during the commit.
     /// * [`Error::Stale`] if one of its acknowledgements can no longer take effect: the message was
     ///   settled outside of the transaction, or the client has unsubscribed (with ActiveMQ or
     ///   [`hold_acks`](Self::hold_acks)). The transaction is aborted.
@@ -180,9 +180,18 @@ impl Transaction {
             settlement,
             transaction,
             waits_for_commit,
+            message_len: frame_len(message),
         };
         message.settle(&self.claim.shared, verdict, headers, operation).await
     }
+}
+
+/// Returns about how many bytes a message took on the wire.
+fn frame_len(message: &Message) -> usize {
+    // This covers the command and a few escapes.
+    const OVERHEAD: usize = 32;
+    let lines = message.headers().iter().map(|line| line.name().len() + line.value().len() + 2);
+    OVERHEAD + lines.sum::<usize>() + message.body().len()
 }
 
 impl fmt::Debug for Transaction {
@@ -192,7 +201,7 @@ impl fmt::Debug for Transaction {
 }
 
 /// A builder for a message in a transaction, returned by [`Transaction::send`]. Await it to queue
-/// the message.
+/// the message. It is [persistent](crate::Send::persistent), unless you add the header `persistent:false`.
 #[must_use = "a message is sent when it is awaited"]
 pub struct TransactionSend<'a> {
     transaction: &'a Transaction,
@@ -217,7 +226,7 @@ impl TransactionSend<'_> {
     /// lists the headers that are left out.
     #[doc(alias = "relay")]
     pub fn forward(mut self, message: &Message) -> Self {
-        self.draft.forward(message, &self.transaction.claim.shared);
+        self.draft.forward(message);
         self
     }
 
@@ -233,7 +242,7 @@ impl TransactionSend<'_> {
     /// Without one, `commit` can succeed although the message is lost, because RabbitMQ confirms
     /// COMMIT before it stores the messages.
     pub fn receipt(mut self, has_receipt: bool) -> Self {
-        self.draft.message.has_receipt = has_receipt;
+        self.draft.message.choose_receipt(has_receipt);
         self
     }
 

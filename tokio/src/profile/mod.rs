@@ -2,6 +2,7 @@
 
 mod errors;
 mod quirks;
+mod sending;
 
 use std::sync::Arc;
 
@@ -36,7 +37,8 @@ pub enum Profile {
     #[default]
     Generic,
     /// RabbitMQ, also with `stomp.hide_server_info`. The client sends no SUBSCRIBE for a `/temp-queue/`,
-    /// because the `reply-to` header opens it. It [emulates](crate::Subscribe::ack_mode) `client` mode.
+    /// because the `reply-to` header opens it. It [emulates](crate::Subscribe::ack_mode) `client` mode, and
+    /// [holds a transaction's acknowledgements](crate::Transaction::ack).
     RabbitMq,
     /// ActiveMQ Classic. The client deactivates a durable subscription before it deletes it, and by
     /// default times out after three heart-beat intervals instead of two. On Linux and Android, it
@@ -44,18 +46,24 @@ pub enum Profile {
     ActiveMq,
     /// ActiveMQ Artemis. The client converts a prefetch count to 1 KiB per message, keeps an idle connection
     /// open without negotiated heart-beats, and splits WebSocket messages at 64,000 bytes. It reuses
-    /// transaction ids, and writes [held acknowledgements](crate::Transaction::hold_acks) after the commit.
+    /// transaction ids, and writes [their acknowledgements](crate::Transaction::ack) after the commit.
     /// As on ActiveMQ Classic, a [reused subscription id](crate::Subscribe::id) gets a suffix.
+    ///
+    /// A `/queue/` name is an anycast queue, unless it contains `::` or you set `destination-type` or
+    /// `subscription-type`. A name with the scheme of a JMS `reply-to`, such as `queue://`, reaches its requester.
     Artemis,
     /// A Spring application, with the simple broker or a broker relay. It is never detected, because Spring
     /// does not identify itself.
     ///
-    /// The client requests no [receipts](crate::Config::receipts), accepts a MESSAGE without an `ack` header,
+    /// The client requests no [receipts](crate::Config::receipts) from Spring itself, accepts a MESSAGE without an `ack` header,
     /// sends heart-beats even while it is busy, and splits WebSocket messages at 8,000 bytes. It adds
     /// `content-type:application/octet-stream` to a message that has no type and is not UTF-8, if the
     /// whole first segment of the destination is `topic`, `queue`, `user`, `exchange`, `amq`, `temp-queue`,
     /// `reply-queue` or `remote-temp-queue`. So `/topic/a` [gets it](crate::guide::servers#binary-bodies), and
     /// `/app/a`, `/topics/a` and `/topic.a` do not. It still adapts to the broker that a relay forwards to.
+    ///
+    /// If CONNECTED names a server, a relay is behind Spring. Messages to `/queue/`, `/topic/`, `/exchange/` and
+    /// `/amq/queue/` then ask for a receipt, and [fail without it](crate::SendError::NoReceipt).
     Spring,
     /// The `stomp-broker` crate, which has RabbitMQ's destinations.
     StompBroker,
@@ -100,16 +108,6 @@ pub(crate) fn is_never_denied(destination: &str, headers: &[(String, String)]) -
     destination.starts_with("/amq/queue/") || (is_durable && is_quorum)
 }
 
-/// The first segments of the destinations that Spring applications usually leave to their broker.
-const BROKER_PREFIXES: [&str; 8] =
-    ["topic", "queue", "user", "exchange", "amq", "temp-queue", "reply-queue", "remote-temp-queue"];
-
-/// Compares the whole segment, because `/topics` or `/users` can lead to a controller.
-fn has_broker_prefix(destination: &str) -> bool {
-    let path = destination.strip_prefix('/').unwrap_or(destination);
-    path.split('/').next().is_some_and(|segment| BROKER_PREFIXES.contains(&segment))
-}
-
 type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;
 
 /// What the client knows about its server, from the configuration and from the server's frames.
@@ -121,6 +119,10 @@ pub(crate) struct Peer {
     pub(crate) classifier: Option<Classifier>,
     /// The heart-beat timing, if the application has set it.
     pub(crate) timing: Option<HeartBeatTiming>,
+    /// Whether calls request a receipt, if the application has set that.
+    pub(crate) receipts: Option<bool>,
+    /// Whether the latest CONNECTED came from a broker behind Spring's relay.
+    has_relay: bool,
     /// Whether the latest connection is a WebSocket.
     pub(crate) is_websocket: bool,
     /// Whether the latest CONNECT has a `client-id`.
@@ -141,7 +143,10 @@ impl Peer {
 
     /// Identifies the server, and adapts the session that `connected` has started.
     pub(crate) fn identify(&mut self, connected: &Frame, session: &mut Client<Instant>) {
-        self.detected = Some(detect(connected));
+        let detected = detect(connected);
+        self.detected = Some(detected);
+        let names_broker = connected.header("server").is_some() || detected.name.is_some();
+        self.has_relay = self.endpoint().is_relay && names_broker;
         session.set_heart_beat_timing(self.heart_beat_timing());
         if self.endpoint().keeps_transaction_ids {
             session.reuse_transaction_ids();
@@ -210,23 +215,6 @@ impl Peer {
         config.heart_beat_timing(self.heart_beat_timing()).accept_missing_ack()
     }
 
-    /// Returns the `content-type` that the client has to add to a SEND, if any.
-    ///
-    /// Any other destination than a broker's may lead to a Spring controller. There the type selects
-    /// the converter, and Spring only logs that it has none for the controller's parameter.
-    pub(crate) fn content_type(
-        &self,
-        destination: &str,
-        headers: &[(String, String)],
-        body: &[u8],
-    ) -> Option<&'static str> {
-        let is_needed = self.endpoint().needs_binary_type
-            && has_broker_prefix(destination)
-            && !headers.iter().any(|(name, _)| name == "content-type")
-            && core::str::from_utf8(body).is_err();
-        is_needed.then_some("application/octet-stream")
-    }
-
     /// Returns the SUBSCRIBE headers that limit the unacknowledged messages to `count`.
     pub(crate) fn prefetch_headers(
         &self,
@@ -240,11 +228,22 @@ impl Peer {
             }
             // Artemis returns no credit in `auto` mode, so any window would stall the subscription.
             Prefetch::Window { .. } if mode == AckMode::Auto => Vec::new(),
-            Prefetch::Window { message_len } => {
+            Prefetch::Window { message_len, .. } => {
                 // Artemis delivers another message while any byte of the window is left.
                 let window = u32::from(count.saturating_sub(1)) * message_len + 1;
                 vec![("consumer-window-size", window.to_string())]
             }
+        }
+    }
+
+    /// Returns the window in bytes that the headers of a SUBSCRIBE give it, if the broker has one.
+    pub(crate) fn window(&self, headers: &[(String, String)]) -> Option<usize> {
+        let Prefetch::Window { default_len, .. } = self.broker().prefetch else { return None };
+        let find = |name| headers.iter().find(|(other, _)| other == name);
+        match find("consumer-window-size").or_else(|| find("activemq.prefetchSize")) {
+            // `-1` means that there is no limit.
+            Some((_, len)) => len.parse().ok(),
+            None => Some(default_len),
         }
     }
 

@@ -26,6 +26,8 @@ pub(crate) struct Quirks {
     /// Whether it corrupts a body that is not UTF-8 on the way to its subscribers, unless
     /// `content-type` marks it as binary.
     pub(super) needs_binary_type: bool,
+    /// Whether it ignores a binary WebSocket message, which a body that is not UTF-8 needs.
+    pub(super) ignores_binary_websocket: bool,
     /// The length at which frames are split. Not every server reassembles them: ActiveMQ does not.
     #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "only WebSocket needs it"))]
     pub(crate) websocket_max_message_len: Option<usize>,
@@ -51,6 +53,10 @@ pub(crate) struct Quirks {
     pub(super) silent_intervals: u32,
     /// Whether `reply-to` opens a temporary queue. Such a broker refuses a SUBSCRIBE to it.
     pub(crate) opens_temp_queues: bool,
+    /// Whether `persistent:false` on a SEND declares an exclusive queue.
+    pub(crate) declares_with_persistent: bool,
+    /// Whether headers, rather than names, tell a queue from a topic.
+    pub(super) has_routing_types: bool,
     pub(super) prefetch: Prefetch,
     /// The header of an UNSUBSCRIBE that deletes a durable subscription, if that is refused while
     /// the subscription is active.
@@ -72,6 +78,12 @@ pub(crate) struct Quirks {
     pub(crate) ack_overrides_open_acks: bool,
     /// Whether an ACK or NACK in a transaction takes effect at once.
     pub(crate) applies_acks_at_once: bool,
+    /// Whether it refuses a transaction's SEND only after COMMIT, and still applies the ACKs.
+    pub(crate) refuses_after_commit: bool,
+    /// Whether it refuses a transaction's SEND at once, and still commits the other frames.
+    pub(super) commits_after_refusal: bool,
+    /// Whether it confirms and discards a SEND whose transaction is already committed.
+    pub(super) discards_sends_after_commit: bool,
     /// Whether, in `client-individual` mode, it never frees a message that a transaction
     /// acknowledged.
     pub(crate) keeps_transacted_messages: bool,
@@ -101,6 +113,7 @@ pub(super) enum Prefetch {
     /// A window in bytes, of which one message is assumed to take `message_len` with its headers.
     Window {
         message_len: u32,
+        default_len: usize,
     },
 }
 
@@ -119,6 +132,7 @@ pub(super) const GENERIC: Quirks = Quirks {
     sends_receipts: true,
     omits_ack_header: false,
     needs_binary_type: false,
+    ignores_binary_websocket: false,
     has_known_errors: false,
     websocket_max_message_len: None,
     omits_heart_beat_after_pong: false,
@@ -129,6 +143,8 @@ pub(super) const GENERIC: Quirks = Quirks {
     idle_timeout: None,
     silent_intervals: 1,
     opens_temp_queues: false,
+    declares_with_persistent: false,
+    has_routing_types: false,
     prefetch: Prefetch::Count,
     inactive_durable_header: None,
     durable_name_header: None,
@@ -138,6 +154,9 @@ pub(super) const GENERIC: Quirks = Quirks {
     cumulative_ack_spans_subscriptions: false,
     ack_overrides_open_acks: false,
     applies_acks_at_once: false,
+    refuses_after_commit: false,
+    commits_after_refusal: false,
+    discards_sends_after_commit: false,
     keeps_transacted_messages: false,
     accepts_late_acks: true,
     unsubscribe_voids_open_acks: false,
@@ -156,7 +175,9 @@ pub(super) const RABBITMQ: Quirks = Quirks {
     closes_websocket_silently: true,
     websocket_crash_reason: Some("STOMP died"),
     opens_temp_queues: true,
+    declares_with_persistent: true,
     cumulative_ack_spans_subscriptions: true,
+    refuses_after_commit: true,
     keeps_unacked: true,
     inherited_prefetch_header: Some("prefetch-count"),
     accepts_late_acks: false,
@@ -170,11 +191,13 @@ const ARTEMIS: Quirks = Quirks {
     websocket_max_message_len: Some(64_000),
     keeps_transaction_ids: true,
     idle_timeout: Some(Duration::from_secs(60)),
-    prefetch: Prefetch::Window { message_len: 1024 },
+    prefetch: Prefetch::Window { message_len: 1024, default_len: 10 << 10 },
     durable_name_header: Some("durable-subscription-name"),
     has_unprefixed_topics: true,
     nack_discards: true,
+    has_routing_types: true,
     applies_acks_at_once: true,
+    discards_sends_after_commit: true,
     accepts_late_acks: false,
     delivers_after_unsubscribe: true,
     ..GENERIC
@@ -184,12 +207,14 @@ const ACTIVEMQ: Quirks = Quirks {
     profile: Profile::ActiveMq,
     name: Some("ActiveMQ"),
     has_known_errors: true,
+    ignores_binary_websocket: true,
     delays_small_writes: true,
     silent_intervals: 2,
     inactive_durable_header: Some("activemq.subscriptionName"),
     durable_name_header: Some("activemq.subscriptionName"),
     nack_is_cumulative: false,
     ack_overrides_open_acks: true,
+    commits_after_refusal: true,
     keeps_transacted_messages: true,
     accepts_late_acks: false,
     unsubscribe_voids_open_acks: true,

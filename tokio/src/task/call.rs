@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::message_queue::{Acking, MessageQueue, ReceivedMessage};
 use super::unacked::{Ticket, Verdict};
 use crate::error::{CallError, Error};
+use crate::profile::Peer;
 
 /// Identifies a call, a subscription or a transaction. Keys count up from 1 in the order of the calls.
 pub(crate) type Key = u64;
@@ -67,6 +68,7 @@ pub(crate) enum Operation {
         transaction: Key,
         /// Whether the frame is postponed until COMMIT.
         waits_for_commit: bool,
+        message_len: usize,
     },
     Commit {
         transaction: Key,
@@ -101,7 +103,11 @@ pub(crate) struct OutgoingMessage {
     pub(crate) content_length: ContentLength,
     /// Whether `content-length` is written even for an empty body, whatever `content_length` says.
     pub(crate) always_has_length: bool,
+    /// The caller's choice or the client's default. See also [`Self::has_relay_receipt`].
     pub(crate) has_receipt: bool,
+    is_receipt_chosen: bool,
+    /// Whether this is the copy of a topic's message to [what may be its queue](crate::Undeliverable::TopicQueue).
+    pub(crate) may_miss_topic_queue: bool,
 }
 
 /// What only some sends have. It is boxed, because a send sets the size of every instruction, and
@@ -171,7 +177,8 @@ impl Operation {
         }
     }
 
-    /// Returns whether the operation is complete as soon as its frame is queued.
+    /// Returns whether the operation is complete as soon as its frame is queued, unless it turns
+    /// out to have a [relay's receipt](OutgoingMessage::has_relay_receipt).
     pub(crate) fn returns_when_queued(&self) -> bool {
         match self {
             Self::Send { message, .. } => !message.has_receipt,
@@ -204,7 +211,24 @@ impl OutgoingMessage {
             content_length: ContentLength::Automatic,
             always_has_length: false,
             has_receipt,
+            is_receipt_chosen: false,
+            may_miss_topic_queue: false,
         }
+    }
+
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
+    }
+
+    pub(crate) fn choose_receipt(&mut self, has_receipt: bool) {
+        self.has_receipt = has_receipt;
+        self.is_receipt_chosen = true;
+    }
+
+    /// Returns whether the message asks for a receipt because it goes through Spring's relay. Only the
+    /// session that queues it can know that.
+    pub(crate) fn has_relay_receipt(&self, peer: &Peer) -> bool {
+        !self.is_receipt_chosen && peer.relay_confirms(&self.destination)
     }
 }
 

@@ -8,6 +8,7 @@ use stomp_proto::{Command, Frame};
 use tokio::time::Instant;
 
 use super::call::{OutgoingMessage, OwnedHeaders};
+use crate::error::CallError;
 use crate::profile::Peer;
 
 /// A body of up to this many bytes is cheaper to copy than to share.
@@ -57,22 +58,59 @@ pub(super) fn queued_len(protocol: &mut ProtoClient) -> u64 {
     protocol.stats().bytes_written + protocol.outbox().len() as u64
 }
 
+/// Queues a SEND outside of any transaction.
+pub(super) fn queue_send(
+    protocol: &mut ProtoClient,
+    message: &OutgoingMessage,
+    peer: &Peer,
+    buffer: &mut BodyBuffer,
+) -> Result<Queued, CallError> {
+    let request = send_request(message, peer, buffer);
+    if !message.has_receipt && !message.has_relay_receipt(peer) {
+        protocol.send(&request)?;
+        return Ok(Queued::Frame);
+    }
+    let receipt = protocol.next_receipt();
+    protocol.send(&request.receipt(receipt))?;
+    Ok(Queued::Pending(receipt))
+}
+
 pub(super) fn send_request<'a>(
     message: &'a OutgoingMessage,
     peer: &Peer,
     buffer: &mut BodyBuffer,
 ) -> SendRequest<'a> {
+    let (destination, routing_type) = peer.route(&message.destination);
     let request = if message.always_has_length {
-        SendRequest::relay(&FRAME_WITH_LENGTH).destination(&message.destination)
+        SendRequest::relay(&FRAME_WITH_LENGTH).destination(destination)
     } else {
-        SendRequest::new(&message.destination).content_length(message.content_length)
+        SendRequest::new(destination).content_length(message.content_length)
     };
     let mut request = request.body(buffer.duplicate(&message.body));
-    let added_type = peer.content_type(&message.destination, &message.headers, &message.body);
-    if let Some(content_type) = added_type {
-        request = request.header("content-type", content_type);
+    if let Some(content_type) = peer.content_type(destination, &message.body) {
+        if message.header("content-type").is_none() {
+            request = request.header("content-type", content_type);
+        }
     }
-    with_headers(request, &message.headers, SendRequest::header)
+    if let Some(routing_type) = routing_type {
+        if message.header("destination-type").is_none() {
+            request = request.header("destination-type", routing_type);
+        }
+    }
+    let persistent = message.header("persistent");
+    // This precedes the caller's headers, because RabbitMQ lets only a later `durable` override it.
+    if persistent.is_none() {
+        request = request.header("persistent", "true");
+    }
+    // Without the header the message is not persistent either, but its queue is an ordinary one.
+    let omits_persistent = persistent.is_some_and(|value| value.eq_ignore_ascii_case("false"))
+        && peer.broker().declares_with_persistent;
+    for (name, value) in &message.headers {
+        if !(omits_persistent && name == "persistent") {
+            request = request.header(name, value);
+        }
+    }
+    request
 }
 
 pub(super) fn with_headers<'a, R>(

@@ -412,6 +412,10 @@ impl MessageQueue {
         self.lock().status.clone()
     }
 
+    pub(crate) fn has_waiting_reader(&self) -> bool {
+        self.lock().reader.is_some()
+    }
+
     pub(crate) fn end_reason(&self) -> Option<EndReason> {
         match &self.lock().status {
             SubscriptionStatus::Ended(reason) => Some(reason.clone()),

@@ -100,10 +100,6 @@ fn assemble(config: &Config, connect_reply: Option<ConnectReply>) -> (Shared, Pu
     let state = reporter.state.subscribe();
     let client_state = ClientState::new(config, reporter, Arc::clone(&signals));
     let engine = Arc::new(Mutex::new(Engine::new(client_state, receiver)));
-    let locations = match config.connector {
-        Some(_) => None,
-        None => Some(config.addresses.iter().map(Address::location).collect()),
-    };
     let shared = Shared {
         instructions,
         events,
@@ -111,7 +107,6 @@ fn assemble(config: &Config, connect_reply: Option<ConnectReply>) -> (Shared, Pu
         signals: Arc::clone(&signals),
         uses_receipts: config.uses_receipts(),
         hands: Hands::default(),
-        locations,
         engine: Arc::downgrade(&engine),
         timeout: config.receipt_timeout,
         last_key: AtomicU64::new(0),

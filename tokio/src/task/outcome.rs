@@ -133,10 +133,7 @@ fn cause(requests: &[Pending<'_>], ending: Ending<'_>) -> Cause {
     }
     let quoted = quoted_name(error);
     let is_quoted = |request: &Pending<'_>| {
-        quoted.as_deref().is_some_and(|name| {
-            request.destination == name
-                || request.destination.split('/').skip(2).any(|part| part == name)
-        })
+        quoted.as_ref().is_some_and(|name| name.identifies(request.destination))
     };
     if let Some(index) = only(&is_quoted) {
         return Cause::Certainly(index);
@@ -183,7 +180,7 @@ mod tests {
 
     /// Each case lists the requests, how the session ended, the ERROR's body and the outcomes.
     ///
-    /// A request is its kind and its queue, then `-` if it was not written, and `!` for each suspicion. Its
+    /// A request is its kind and its queue or path, then `-` if it was not written, and `!` for each suspicion. Its
     /// receipt is the name of its queue.
     const TABLE: &[(&str, &str, Option<&str>, &[RequestOutcome])] = &[
         ("send:a send:b-", "", None, &[Unknown, Retry]),
@@ -204,6 +201,14 @@ mod tests {
         ("send:a send:b", "others", Some("no queue 'b' in vhost 'a'"), &[Unknown, Rejected]),
         ("send:a sub:b", "", Some("'/queue/a' is not valid"), &[Rejected, Retry]),
         ("send:a send:a sub:b", "", Some("no queue 'a'"), &[Unknown, Unknown, Suspect]),
+        // The quoted name is that of an exchange, a routing key or a header.
+        ("send:a", "others", Some("no exchange 'a'"), &[Unknown]),
+        ("send:a send:/exchange/a/b", "", Some("no exchange 'a'"), &[Unknown, Rejected]),
+        ("send:a send:/exchange/a", "", Some("no queue 'a'"), &[Rejected, Unknown]),
+        ("send:/exchange/b/a send:/topic/a", "", Some("no exchange 'a'"), &[Unknown, Unknown]),
+        ("send:a send:/topic/a", "", Some("access to topic 'a' refused"), &[Unknown, Rejected]),
+        ("send:a send:b", "", Some("queue name 'b' is reserved"), &[Unknown, Rejected]),
+        ("send:a send:b", "", Some("invalid expiration 'a'"), &[Unknown, Unknown]),
         // The ERROR does not identify a request.
         ("send:a send:b-", "resend", Some("no"), &[Rejected, Retry]),
         ("send:a-", "", Some("no"), &[Retry]),
@@ -234,13 +239,14 @@ mod tests {
     fn pending(text: &str) -> Pending<'static> {
         let (kind, rest) = text.split_once(':').unwrap();
         let name = rest.trim_end_matches(['-', '!']);
+        let prefix = if name.starts_with('/') { "" } else { "/queue/" };
         Pending {
             kind: match kind {
                 "send" => RequestKind::Send,
                 "sub" => RequestKind::Subscribe,
                 _ => RequestKind::SessionBound,
             },
-            destination: format!("/queue/{name}").leak(),
+            destination: format!("{prefix}{name}").leak(),
             receipt: name.to_owned(),
             sent: if rest.contains('-') { Sent::NotWritten } else { Sent::Written },
             suspicions: rest.matches('!').count().try_into().unwrap(),

@@ -55,6 +55,10 @@ impl Plan {
             return Err(UsageError::UnnamedDurable.into());
         }
 
+        if let (_, Some(routing_type)) = peer.route(&options.destination) {
+            add_if_missing(&mut headers, "subscription-type", routing_type);
+        }
+
         let source = Source::of(&options.destination, &headers, peer);
         // STOMP 1.0 lacks `client-individual`. For ACKs in the order of arrival, `client` is the same.
         // A relay can reorder them, but its brokers accept `client-individual` in every version.

@@ -5,7 +5,7 @@ use stomp_proto::{AckMode, Command, Frame};
 use tracing::warn;
 
 use super::call::{Call, Key, Operation, OwnedHeaders, Settlement, SubscribeOptions};
-use super::frames::{BodyBuffer, ProtoClient, Queued, send_request, with_headers};
+use super::frames::{BodyBuffer, ProtoClient, Queued, queue_send, with_headers};
 use super::plan::Plan;
 use super::subscriptions::{Route, Subscriptions, TEMP_QUEUE};
 use super::transactions::Transactions;
@@ -33,15 +33,8 @@ impl Requests<'_> {
     pub(super) fn queue(&mut self, call: &Call) -> Result<Queued, CallError> {
         let Self { protocol, transactions, .. } = self;
         match &call.operation {
-            Operation::Send { message, .. } if message.has_receipt => {
-                let receipt = protocol.next_receipt();
-                protocol
-                    .send(&send_request(message, self.peer, self.body_buffer).receipt(receipt))?;
-                Ok(Queued::Pending(receipt))
-            }
             Operation::Send { message, .. } => {
-                protocol.send(&send_request(message, self.peer, self.body_buffer))?;
-                Ok(Queued::Frame)
+                queue_send(protocol, message, self.peer, self.body_buffer)
             }
             Operation::Subscribe(options) => self.subscribe(call.key, options),
             Operation::Unsubscribe { subscription, headers } => {
@@ -68,14 +61,26 @@ impl Requests<'_> {
             Operation::SendInTransaction { message, transaction } => {
                 transactions.send(protocol, *transaction, message, self.peer, self.body_buffer)
             }
-            Operation::SettleInTransaction { settlement, transaction, waits_for_commit } => {
+            &Operation::SettleInTransaction {
+                ref settlement,
+                transaction,
+                waits_for_commit,
+                message_len,
+            } => {
                 let is_kept = self.peer.broker().keeps_transacted_messages
                     && !settlement.ticket.ack_is_cumulative();
                 if is_kept && !*self.has_warned_of_kept_messages {
                     *self.has_warned_of_kept_messages = true;
                     warn!("{KEPT_MESSAGES_WARNING}");
                 }
-                transactions.settle_in(protocol, *transaction, settlement, *waits_for_commit)
+                transactions.settle_in(
+                    protocol,
+                    transaction,
+                    settlement,
+                    waits_for_commit,
+                    message_len,
+                    self.peer,
+                )
             }
             Operation::Commit { transaction } => {
                 transactions.commit(protocol, *transaction, self.uses_receipts, self.peer)
@@ -106,6 +111,7 @@ impl Requests<'_> {
         let ack_is_cumulative = ack_mode == AckMode::Client;
         let is_emulated = ack_is_cumulative && broker.cumulative_ack_spans_subscriptions;
         let ack_mode = if is_emulated { AckMode::ClientIndividual } else { ack_mode };
+        let (destination, _) = self.peer.route(destination);
         let mut request = SubscribeRequest::new(destination).id(&id).ack_mode(ack_mode);
         if let Some(receipt) = receipt {
             request = request.receipt(receipt);
@@ -119,6 +125,7 @@ impl Requests<'_> {
         let scope = Scope {
             expects_acks,
             prefetch: if expects_acks { prefetch } else { None },
+            window: self.peer.window(&headers),
             discards_stale,
             ack_is_cumulative,
             nack_is_cumulative,
@@ -137,6 +144,13 @@ impl Requests<'_> {
 
     fn unsubscribe(&mut self, key: Key, headers: &OwnedHeaders) -> Result<Queued, CallError> {
         let entry = self.subscriptions.get(key).ok_or(CallError::Stale)?;
+        let unacked = &entry.messages.unacked;
+        let has_to_wait =
+            self.transactions.prepare_unsubscribe(self.protocol, unacked, self.peer)?;
+        // It then ends like a dropped subscription, whose UNSUBSCRIBE has no headers.
+        if has_to_wait && headers.is_empty() {
+            return Ok(Queued::Nothing);
+        }
         let route = entry.route;
         let id = entry.id.clone();
         let has_receipt = entry.options.has_receipt;

@@ -12,7 +12,6 @@ use super::engine::{Engine, in_burst};
 use super::in_hand::Hands;
 use super::signals::Signals;
 use super::unacked::{Ticket, TicketStatus};
-use crate::address::Address;
 use crate::error::CallError;
 use crate::events::{ConnectionEvent, State};
 
@@ -27,9 +26,6 @@ pub(crate) struct Shared {
     pub(crate) signals: Arc<Signals>,
     pub(crate) uses_receipts: bool,
     pub(crate) hands: Hands,
-    /// The [location](Address::location) of each address, or `None` if a connector decides where
-    /// they lead.
-    pub(super) locations: Option<Vec<Address>>,
     pub(super) engine: Weak<Mutex<Engine>>,
     pub(super) timeout: Option<Duration>,
     pub(super) last_key: AtomicU64,
@@ -49,12 +45,6 @@ struct CancelGuard<'a> {
 }
 
 impl Shared {
-    /// Returns whether both clients are known to use the same broker.
-    pub(crate) fn has_same_broker(&self, other: &Self) -> bool {
-        core::ptr::eq(self, other)
-            || (self.locations.is_some() && self.locations == other.locations)
-    }
-
     /// Sends an instruction. If the connection task has ended, the instruction is dropped, which
     /// its caller sees as `Closed`.
     pub(crate) fn instruct(&self, instruction: Instruction) {

@@ -5,28 +5,39 @@
 //! for all of them. They are tracked here and not by the sans-IO client, because none arrives before
 //! COMMIT or after ABORT, so they must not count against a limit.
 //!
-//! Artemis applies an ACK at once, even after it has refused one of the transaction's SENDs. There a
-//! commit has a second round: once it is confirmed, the same call writes the postponed
-//! acknowledgements.
+//! A refused SEND must not consume the job that its transaction acknowledges:
+//!
+//! * Artemis applies an ACK at once, and RabbitMQ applies it before it refuses a SEND. There a commit
+//!   has a second round: once it is confirmed, the same call writes the postponed acknowledgements.
+//! * ActiveMQ refuses a SEND at once, but still commits the rest. There COMMIT is written only after
+//!   the SENDs are confirmed.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use stomp_proto::client::{self, AckRequest, AckToken, EndTransaction, ReceiptId};
 use stomp_proto::{Refused, RequestError};
+use tokio::time::Instant;
 
 use super::call::{Key, OutgoingMessage, Settlement};
 use super::frames::{BodyBuffer, ProtoClient, Queued, send_request, with_headers};
-use super::unacked::{Ticket, TicketStatus, Verdict};
+use super::unacked::{Ticket, TicketStatus, Unacked, Verdict};
 use super::unsubscribes::{OpenGuard, OpenTransactions};
 use crate::error::CallError;
 use crate::profile::Peer;
+
+/// How long a transaction's acknowledgements may fill Artemis's window while a reader waits. The
+/// reader can be another task than the one that will commit, so a short wait proves nothing.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The transactions of a session, by key. Each stays here until its handle is dropped.
 #[derive(Default)]
 pub(super) struct Transactions {
     by_key: BTreeMap<Key, TransactionState>,
     pub(super) open: OpenTransactions,
+    /// When to call [`Transactions::take_idle`].
+    pub(super) next_stall_check: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -41,7 +52,9 @@ struct TransactionState {
     unconfirmed: BTreeSet<u64>,
     /// The destinations of the transaction's SENDs. An ERROR that quotes one rejects the commit.
     destinations: BTreeSet<String>,
-    /// The receipt of COMMIT, if it has arrived before those of the SENDs.
+    /// Whether a SEND asked for its receipt only because it goes through Spring's relay.
+    has_relay_receipt: bool,
+    /// The receipt for which `commit` is pending, if only those of the SENDs are missing.
     early_receipt: Option<ReceiptId>,
     acks: VecDeque<(Arc<Ticket>, Verdict)>,
     /// How many of the first `acks` did not wait for COMMIT, and how many of those the broker has
@@ -49,8 +62,12 @@ struct TransactionState {
     written_acks: usize,
     forgotten_acks: usize,
     /// The ACK and NACK frames that are not written yet. They precede COMMIT, except in a second
-    /// round, where each belongs to the entry of `acks` at the same position.
+    /// round. An emulated cumulative acknowledgement has several.
     postponed: VecDeque<(AckToken, Settlement)>,
+    /// The messages that stay in Artemis's window only because their acknowledgements are postponed,
+    /// with their lengths, and when that counts as a stall.
+    in_window: Vec<(Arc<Ticket>, usize)>,
+    stalls_at: Option<Instant>,
     /// Whether the transaction was aborted because one of its messages was settled outside it. Only
     /// `commit` reports that.
     is_aborted: bool,
@@ -81,13 +98,15 @@ impl Transactions {
             return Ok(Queued::Nothing);
         }
         let request = send_request(message, peer, buffer).transaction(transaction.handle()?);
-        if !message.has_receipt {
+        let has_relay_receipt = message.has_relay_receipt(peer);
+        if !message.has_receipt && !has_relay_receipt {
             protocol.send(&request)?;
             return Ok(Queued::Frame);
         }
         let number = transaction.sends + 1;
         protocol.send(&request.untracked_receipt(&format!("tx-{key}-{number}")))?;
         transaction.sends = number;
+        transaction.has_relay_receipt |= has_relay_receipt;
         transaction.unconfirmed.insert(number);
         if !transaction.destinations.contains(&message.destination) {
             transaction.destinations.insert(message.destination.clone());
@@ -139,9 +158,14 @@ impl Transactions {
 
     /// Aborts an open transaction whose handle the application still has.
     fn force_abort(&mut self, protocol: &mut ProtoClient, key: Key) -> Result<(), RequestError> {
+        let mut aborted = TransactionState { is_aborted: true, ..TransactionState::default() };
+        // A `commit` that is waiting for these receipts gets its result once they have arrived.
+        if let Some(transaction) = self.by_key.get_mut(&key) {
+            aborted.unconfirmed = core::mem::take(&mut transaction.unconfirmed);
+            aborted.early_receipt = transaction.early_receipt;
+        }
         self.release(protocol, key).ok_or(RequestError::Ended)?;
-        self.by_key
-            .insert(key, TransactionState { is_aborted: true, ..TransactionState::default() });
+        self.by_key.insert(key, aborted);
         Ok(())
     }
 
@@ -151,7 +175,10 @@ impl Transactions {
         key: Key,
         settlement: &Settlement,
         waits_for_commit: bool,
+        message_len: usize,
+        peer: &Peer,
     ) -> Result<Queued, CallError> {
+        let waits_for_commit = waits_for_commit || holds_acks(peer);
         let transaction = self.get(key)?;
         let verdict = settlement.verdict;
         let status = settlement.ticket.status(Some(key));
@@ -175,6 +202,13 @@ impl Transactions {
         transaction.postponed.extend(tokens.map(|token| (token, settlement.clone())));
         settlement.ticket.add_to_transaction(key, verdict, !waits_for_commit);
         transaction.acks.push_back((Arc::clone(&settlement.ticket), verdict));
+        if peer.broker().applies_acks_at_once {
+            let stalls_at = Instant::now() + STALL_TIMEOUT;
+            transaction.in_window.push((Arc::clone(&settlement.ticket), message_len));
+            transaction.stalls_at = Some(stalls_at);
+            self.next_stall_check.get_or_insert(stalls_at);
+            return Ok(Queued::Nothing);
+        }
         if waits_for_commit {
             return Ok(Queued::Nothing);
         }
@@ -182,6 +216,46 @@ impl Transactions {
         // `commit` writes what does not fit into the outbox now.
         let _ = transaction.write_postponed(protocol);
         Ok(Queued::Frame)
+    }
+
+    /// Prepares the UNSUBSCRIBE of a subscription, after which the broker would refuse the held
+    /// acknowledgements. Queues those that it can, and returns whether UNSUBSCRIBE has to wait for others.
+    pub(super) fn prepare_unsubscribe(
+        &mut self,
+        protocol: &mut ProtoClient,
+        unacked: &Arc<Unacked>,
+        peer: &Peer,
+    ) -> Result<bool, CallError> {
+        if !holds_acks(peer) {
+            return Ok(false);
+        }
+        let mut has_to_wait = false;
+        for transaction in self.by_key.values_mut() {
+            if !transaction.postponed.iter().any(|(_, held)| held.ticket.belongs_to(unacked)) {
+                continue;
+            }
+            if transaction.is_committed() || peer.broker().applies_acks_at_once {
+                has_to_wait = true;
+            } else {
+                transaction.write_postponed(protocol)?;
+            }
+        }
+        Ok(has_to_wait)
+    }
+
+    /// Returns the held messages and their lengths, for each open transaction that has acknowledged
+    /// nothing for [`STALL_TIMEOUT`].
+    pub(super) fn take_idle(&mut self, now: Instant) -> Vec<Vec<(Arc<Ticket>, usize)>> {
+        let mut idle = Vec::new();
+        for transaction in self.by_key.values_mut() {
+            if transaction.stalls_at.is_some_and(|time| time <= now) {
+                // The reader may only start to wait later.
+                transaction.stalls_at = Some(now + STALL_TIMEOUT);
+                idle.push(transaction.in_window.clone());
+            }
+        }
+        self.next_stall_check = self.by_key.values().filter_map(|open| open.stalls_at).min();
+        idle
     }
 
     /// Queues the postponed acknowledgements and COMMIT. If the outbox fills up, the next call
@@ -210,12 +284,25 @@ impl Transactions {
         if transaction.is_aborted || !transaction.acks.iter().all(can_take_effect) {
             return Err(CallError::Stale);
         }
-        if !peer.broker().applies_acks_at_once {
+        transaction.stalls_at = None;
+        transaction.early_receipt = None;
+        if peer.confirms_sends_before_commit() && !transaction.unconfirmed.is_empty() {
+            // No frame has this id. The last SEND's receipt stands in for it, and the call runs again.
+            let receipt = protocol.next_receipt();
+            transaction.early_receipt = Some(receipt);
+            return Ok(Queued::Pending(receipt));
+        }
+        let has_second_round = peer.broker().applies_acks_at_once
+            || (peer.broker().refuses_after_commit && transaction.sends > 0);
+        if !has_second_round {
             transaction.write_postponed(protocol)?;
         }
         let receipt = has_receipts.then(|| protocol.next_receipt());
         transaction.end(receipt, |request| protocol.commit(request))?;
-        let applied = transaction.acks.len().saturating_sub(transaction.postponed.len());
+        let first_held = transaction.postponed.front().and_then(|(_, held)| {
+            transaction.acks.iter().position(|(ticket, _)| Arc::ptr_eq(ticket, &held.ticket))
+        });
+        let applied = first_held.unwrap_or(transaction.acks.len());
         for (ticket, verdict) in transaction.acks.drain(..applied) {
             ticket.settle(verdict);
         }
@@ -272,9 +359,16 @@ impl Transactions {
         if transaction.unconfirmed.is_empty() { transaction.early_receipt } else { None }
     }
 
-    /// Returns whether a confirmed commit still has acknowledgements to write.
+    /// Returns whether a commit whose receipts have arrived has to run again, to write COMMIT or the
+    /// acknowledgements.
     pub(super) fn needs_second_round(&self, key: Key) -> bool {
-        self.by_key.get(&key).is_some_and(|transaction| !transaction.postponed.is_empty())
+        self.by_key.get(&key).is_some_and(|transaction| {
+            !transaction.is_committed() || !transaction.postponed.is_empty()
+        })
+    }
+
+    pub(super) fn has_relay_receipt(&self, key: Key) -> bool {
+        self.by_key.get(&key).is_some_and(|transaction| transaction.has_relay_receipt)
     }
 
     pub(super) fn destinations(&self, key: Key) -> impl Iterator<Item = &str> {
@@ -345,12 +439,21 @@ impl TransactionState {
                 receipt = Some(protocol.next_receipt());
             }
             write(protocol, token, settlement, None, receipt)?;
-            ticket.settle(*verdict);
+            let next = self.postponed.get(1);
+            let is_last_frame = next.is_none_or(|(_, next)| !Arc::ptr_eq(&next.ticket, ticket));
+            if is_last_frame {
+                ticket.settle(*verdict);
+                self.acks.pop_front();
+            }
             self.postponed.pop_front();
-            self.acks.pop_front();
         }
         Ok(receipt.into())
     }
+}
+
+/// Returns whether the broker would apply an acknowledgement although its transaction fails.
+fn holds_acks(peer: &Peer) -> bool {
+    peer.broker().applies_acks_at_once || peer.broker().refuses_after_commit
 }
 
 /// Returns the transaction and the number of the SEND that asked for this receipt.

@@ -61,6 +61,8 @@ pub(crate) struct Scope {
     /// Whether the mode is not `auto`.
     pub(crate) expects_acks: bool,
     pub(crate) prefetch: Option<u16>,
+    /// How many bytes the unacknowledged messages can have, if the broker limits those.
+    pub(crate) window: Option<usize>,
     /// Whether the messages that can no longer be acknowledged are kept from the reader.
     pub(crate) discards_stale: bool,
     pub(crate) ack_is_cumulative: bool,

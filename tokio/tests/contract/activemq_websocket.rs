@@ -1,11 +1,12 @@
 //! Bodies that are not UTF-8 on ActiveMQ's WebSocket, and TCP as the remedy.
 
 use stomp_tokio::AckMode::ClientIndividual;
-use stomp_tokio::{Client, Config};
+use stomp_tokio::{Client, Config, SendError, Undeliverable};
 
 use crate::fixture::{Fixture, Verdict, ensure};
-use crate::runner::{Support, run};
+use crate::runner::{Support, run, run_only};
 use crate::server::Server::{self, ActiveMq};
+use crate::server::Transport;
 
 /// ActiveMQ replaces an invalid byte with three others, but keeps `content-length`. So the first
 /// frame becomes invalid, whereas the second has a NUL where it should end.
@@ -31,11 +32,15 @@ async fn ensure_first_body(f: &Fixture, reader: &Client, body: &[u8]) -> Verdict
 
 #[test]
 #[ignore = "needs STOMP_ACTIVEMQ"]
-fn binary_send_without_a_receipt_is_stored_only_over_tcp() {
-    run(only_over_tcp, async |f| {
+fn binary_send_is_stored_over_tcp_and_refused_over_websocket() {
+    run_only(&[ActiveMq], async |f| {
         let client = f.client().await;
-        client.send(&f.queue).body(BODIES[0]).no_receipt().await.unwrap();
+        let result = client.send(&f.queue).body(BODIES[0]).no_receipt().await;
         client.send(&f.queue).body("text").await.unwrap();
+        if f.transport == Transport::WebSocket {
+            assert_eq!(result, Err(SendError::Undeliverable(Undeliverable::BinaryOverWebSocket)));
+            return ensure_first_body(f, &tcp_client().await, b"text").await;
+        }
         ensure_first_body(f, &tcp_client().await, BODIES[0]).await
     });
 }

@@ -78,7 +78,7 @@ pub(crate) async fn late_heart_beat_keeps_session(f: &Fixture) -> Verdict {
 
 pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {
     let (client, mut jobs) = f.worker(ClientIndividual, 1).await;
-    let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap().hold_acks());
+    let (job, transaction) = (f.next(&mut jobs).await?, client.begin().await.unwrap());
     transaction.ack(&job).await.unwrap();
     // The refusal arrives only after COMMIT is written, as it does over a slow network.
     f.network.set(Condition::RepliesStall);
@@ -86,7 +86,7 @@ pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {
     if f.server == Server::Artemis {
         // It reads on after this refusal, but only while it is writing a message to its journal.
         forbidden = "/queue/denied-address";
-        client.send(&f.results).header("persistent", "true").no_receipt().await.unwrap();
+        client.send(&f.results).no_receipt().await.unwrap();
     }
     // ActiveMQ accepts every destination, but refuses this header.
     transaction.send(forbidden).header("amq-msg-type", "none").await.unwrap();

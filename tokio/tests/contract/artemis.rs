@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use stomp_proto::Version;
 use stomp_tokio::AckMode::ClientIndividual;
-use stomp_tokio::{Client, ContentLength, ErrorClass, Subscription};
+use stomp_tokio::{Client, Config, ContentLength, ErrorClass, Subscription};
 use tokio::time::{sleep, timeout};
 
 use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message, fill};
@@ -29,13 +29,14 @@ pub(crate) async fn server_sessions(f: &Fixture, client: &Client) -> Verdict<usi
     let connected = client.state().connected_frame.unwrap();
     let connection = connected.header("session").unwrap();
     let manager = f.direct_client().await;
-    let queue = format!("{}-management", f.queue);
-    let mut replies = manager.subscribe(&queue).await.unwrap();
+    // Artemis applies no prefix to this `reply-to`.
+    let queue = format!("{}-management", f.queue.replace("/queue/", ""));
+    let mut replies = manager.subscribe(format!("queue://{queue}")).await.unwrap();
     let request = manager
         .send("activemq.management")
         .header("_AMQ_ResourceName", "broker")
         .header("_AMQ_OperationName", "listSessionsAsJSON")
-        .header("reply-to", queue.replace("/queue/", ""));
+        .header("reply-to", queue);
     let request = request.body(format!("[\"{connection}\"]")).content_length(ContentLength::Omit);
     f.confirm(request).await?;
     let reply = f.next(&mut replies).await?;
@@ -146,23 +147,18 @@ async fn reply_arrives(requester: &mut RawSession, variable: &str, head: &str) -
 
 #[test]
 #[ignore = "needs STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST and STOMP_ARTEMIS_JMS"]
-fn replies_to_a_jms_name_need_a_type_instead_of_its_scheme_or_that_prefix() {
+fn client_replies_to_each_jms_scheme_on_each_acceptor() {
     for scheme in ["queue", "temp-queue", "topic", "temp-topic"] {
         let kind = if scheme.ends_with("queue") { "ANYCAST" } else { "MULTICAST" };
         run_over_tcp(&[Artemis], async |f| {
             let name = f.queue.replace("/queue/", "");
             let mut requester = jms_requester(f, &name, scheme, kind).await;
-            let unchanged = format!("SEND\ndestination:{scheme}\\c//{name}");
-            let typed = format!("SEND\ndestination:{name}\ndestination-type:{kind}");
-            for (variable, head, expected) in [
-                (STOCK, &typed, true),
-                ("STOMP_ARTEMIS", &typed, true),
-                (JMS, &unchanged, true),
-                (STOCK, &typed, true),
-                (STOCK, &unchanged, false),
-            ] {
-                let has_arrived = reply_arrives(&mut requester, variable, head).await;
-                ensure(has_arrived == expected, &format!("{head:?} on {variable}"), has_arrived)?;
+            for variable in [STOCK, "STOMP_ARTEMIS", JMS] {
+                let address = std::env::var(variable).unwrap().parse().unwrap();
+                let service = Config::new(address).connect().await.unwrap();
+                f.confirm(service.send(format!("{scheme}://{name}")).body(variable)).await?;
+                assert_eq!(requester.next_body().await, variable);
+                service.disconnect().await;
             }
             Ok(())
         });
@@ -202,8 +198,7 @@ fn durable_subscription_needs_a_new_name_for_another_topic_or_selector() {
             let (old, new) = ((&*topic, "north"), (&*format!("{topic}{suffix}"), region));
             let sender = f.direct_client().await;
             let publish = async |(topic, region): Feed<'_>, body: &'static str| {
-                let send = sender.send(topic).header("region", region).header("persistent", "true");
-                f.confirm(send.body(body)).await
+                f.confirm(sender.send(topic).header("region", region).body(body)).await
             };
             let config = f.config().header("client-id", f.queue.replace("/queue/", ""));
             let client = config.connect().await.unwrap();

@@ -14,7 +14,7 @@ use crate::fixture::{fill, number};
 
 const JOBS: u32 = 100_000;
 const KILLS: u64 = 10;
-const KILL: &str = "kill the broker";
+pub(crate) const KILL: &str = "kill the broker";
 const CONCURRENCY: u16 = 200;
 /// Once every job was seen, a pause of this length means that the queue is empty.
 const IDLE: Duration = Duration::from_secs(5);
@@ -22,8 +22,7 @@ const IDLE: Duration = Duration::from_secs(5);
 #[tokio::test]
 #[ignore = "needs tests/interop/run, which kills the broker"]
 async fn committed_results_survive_crashes() {
-    let url =
-        std::env::var("STOMP_CRASHING_RABBITMQ").expect("run tests/interop/run --only crashes");
+    let url = std::env::var("STOMP_CRASHING").expect("run tests/interop/run --only crashes");
     let backoff = Backoff { longest: Duration::from_secs(1), ..Backoff::default() };
     let client = Config::new(url.parse().unwrap()).backoff(backoff).connect().await.unwrap();
     fill(&client, "/queue/jobs", 0..JOBS).await;
@@ -66,14 +65,14 @@ async fn committed_results_survive_crashes() {
         stored.len() - finished.len(),
         seen.difference(&finished).count(),
     );
-    assert_eq!(missing, 0);
+    assert_eq!((missing, finished.len()), (0, seen.len()));
     // Only the jobs in progress during a crash may fail.
     assert!(failed <= 2 * KILLS * u64::from(CONCURRENCY));
 }
 
 async fn process(client: &Client, job: &Message, attempt: usize) -> Result<(), Error> {
     let transaction = client.begin().await?;
-    let result = transaction.send("/queue/results").header("persistent", "true");
+    let result = transaction.send("/queue/results");
     result.header("attempt", attempt.to_string()).body(job.body().clone()).await?;
     transaction.ack(job).await?;
     transaction.commit().await

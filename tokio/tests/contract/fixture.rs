@@ -5,8 +5,8 @@ use core::ops::Range;
 use core::time::Duration;
 
 use futures_util::future::join_all;
-use stomp_proto::Limits;
-use stomp_tokio::{AckMode, Client, Config, Message, Receipt, Send, State, Subscription};
+use stomp_proto::{Limits, Version};
+use stomp_tokio::{AckMode, Client, Config, Message, Profile, Receipt, Send, State, Subscription};
 use tokio::time::timeout;
 
 use crate::network::{Condition, Network, Upstream};
@@ -77,6 +77,15 @@ impl Fixture {
     pub(crate) fn config(&self) -> Config {
         let network = self.network.clone();
         self.direct_config.clone().connector(move |_| network.clone().open())
+    }
+
+    /// Connects with one version. Artemis does not identify itself in STOMP 1.0.
+    pub(crate) async fn client_of_version(&self, version: Version) -> Client {
+        let mut config = self.config().versions(version);
+        if self.server == Server::Artemis && version == Version::V1_0 {
+            config = config.profile(Profile::Artemis);
+        }
+        config.connect().await.unwrap()
     }
 
     pub(crate) async fn client(&self) -> Client {
@@ -234,8 +243,7 @@ pub(crate) async fn start_sending(
 ) -> Vec<Receipt> {
     let mut receipts = Vec::new();
     for number in numbers {
-        let send = client.send(queue).header("persistent", "true").body(number.to_string());
-        receipts.push(send.start().await);
+        receipts.push(client.send(queue).body(number.to_string()).start().await);
     }
     receipts
 }

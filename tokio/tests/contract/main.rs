@@ -41,6 +41,7 @@ mod forwarding;
 mod odd_frames;
 mod pitfalls;
 mod quiet;
+mod restarts;
 mod spring_binary;
 mod spring_heart_beats;
 mod spring_refusals;

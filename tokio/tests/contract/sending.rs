@@ -3,13 +3,15 @@
 use core::future::IntoFuture;
 
 use futures_util::future::join_all;
-use stomp_tokio::{ContentLength, Error, Resend, SendError};
+use stomp_tokio::{Config, ContentLength, Error, Profile, Resend, SendError};
 use tokio::time::sleep;
 
 use crate::fixture::{
     Fixture, QUIET, Verdict, all_confirmed, ensure, ensure_no_message, fill, padded, start_sending,
 };
 use crate::network::{BUFFER_LEN, Condition};
+use crate::runner::run_only;
+use crate::server::Server::Relay;
 
 pub(crate) async fn ok_means_received(f: &Fixture) -> Verdict {
     let (audit, client) = (f.audit(&f.queue).await, f.client().await);
@@ -21,6 +23,14 @@ pub(crate) async fn ok_means_received(f: &Fixture) -> Verdict {
     let confirmed = (20..).zip(join_all(stalled).await).filter(|(_, result)| result.is_ok());
     client.disconnect().await;
     audit.holds((0..20).chain(confirmed.map(|(number, _)| number))).await
+}
+
+pub(crate) async fn job_outlives_its_sender(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    // The first message declares the queue.
+    f.confirm(client.send(&f.queue).persistent(false).body("0")).await?;
+    f.confirm(client.send(&f.queue).body("1")).await?;
+    f.disconnect_and_expect(&client, 0..2).await
 }
 
 pub(crate) async fn order_is_kept(f: &Fixture) -> Verdict {
@@ -167,4 +177,21 @@ pub(crate) async fn disconnect_writes_queued_sends(f: &Fixture) -> Verdict {
     client.disconnect().await;
     f.ensure_clean_end(&client)?;
     audit.holds(0..100).await
+}
+
+#[test]
+#[ignore = "needs STOMP_SPRING_RELAY"]
+fn relay_confirms_sends_with_only_the_profile() {
+    run_only(&[Relay], async |f| {
+        let config = Config::new(Relay.url().unwrap().parse().unwrap()).profile(Profile::Spring);
+        for number in 0..10 {
+            let client = config.clone().connect().await.unwrap();
+            f.confirm(client.send("/app/position").body("here")).await?;
+            f.confirm(client.send(&f.queue).body(number.to_string())).await?;
+            client.disconnect().await;
+        }
+        let result = config.connect().await.unwrap().send(Relay.forbidden()).await;
+        ensure(result.is_err(), "a refused send succeeded", result)?;
+        f.audit(&f.queue).await.holds(0..10).await
+    });
 }

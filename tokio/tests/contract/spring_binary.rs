@@ -1,6 +1,6 @@
 //! Bodies that are not UTF-8 on Spring, whose broker needs a type that its controllers refuse.
 
-use stomp_tokio::Subscription;
+use stomp_tokio::{SendError, Subscription, Undeliverable};
 
 use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session};
 use crate::runner::run_only;
@@ -72,5 +72,19 @@ fn another_broker_prefix_needs_the_callers_type() {
         send().await.unwrap();
         client.watch().wait_for(|state| state.last_error.is_some()).await.unwrap();
         Ok(())
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_SPRING"]
+fn picture_is_refused_and_its_subscriber_keeps_its_session() {
+    run_only(&[Spring], async |f| {
+        let client = f.client().await;
+        let mut messages = client.subscribe(&f.queue).await.unwrap();
+        let result = client.send(&f.queue).header("content-type", "image/png").body(BODY).await;
+        assert_eq!(result, Err(SendError::Undeliverable(Undeliverable::BinaryWithOtherType)));
+        client.send(&f.queue).body("text").await.unwrap();
+        receives(f, &mut messages, b"text", &f.queue).await?;
+        ensure_one_session(&client)
     });
 }

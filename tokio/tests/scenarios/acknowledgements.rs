@@ -80,7 +80,7 @@ async fn cumulative_ack_is_one_frame_for_each_message_on_rabbitmq() {
         ("ack", "ACK:a ACK:b ACK:c"),
         ("commit", "BEGIN ACK:a ACK:b COMMIT ACK:c"),
         ("hold_acks", "BEGIN ACK:a ACK:b COMMIT ACK:c"),
-        ("abort", "BEGIN ACK:a ABORT ACK:a ACK:b ACK:c"),
+        ("abort", "BEGIN ABORT ACK:a ACK:b ACK:c"),
     ] {
         // Each frame fills the outbox.
         let limits = Limits { max_outbox_len: 1, ..Limits::CLIENT };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use stomp_proto::codec::ContentLength;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{Client, Message, Send};
+use stomp_tokio::{Client, Message, Send, SendError, Undeliverable};
 
 use crate::peer::{Connection, config, header, start, within_a_second};
 
@@ -32,7 +32,7 @@ impl Session {
         Self { client, connection, original }
     }
 
-    /// Sends a message to `/b`, and returns what follows the `destination` line.
+    /// Sends a message to `/b`, and returns what follows the `destination` and `persistent` lines.
     async fn sent(&mut self, build: impl for<'a> FnOnce(Send<'a>, &Message) -> Send<'a>) -> String {
         build(self.client.send("/b"), &self.original).await.unwrap();
         self.read_send().await
@@ -58,7 +58,7 @@ impl Session {
 
     async fn read_send(&mut self) -> String {
         let frame = self.connection.read_available().await;
-        let rest = frame.strip_prefix("SEND\ndestination:/b\n").unwrap();
+        let rest = frame.strip_prefix("SEND\ndestination:/b\npersistent:true\n").unwrap();
         rest.strip_suffix('\0').unwrap().to_owned()
     }
 }
@@ -76,7 +76,7 @@ async fn headers_keep_their_order_and_repeats_and_malformed_lines_are_dropped() 
 async fn headers_of_the_session_the_queue_and_the_delivery_are_omitted_and_documented() {
     const OMITTED: &str = "receipt transaction durable auto-delete exclusive expiration expires \
         user-id redelivered x-delivery-count x-acquired-count x-stream-offset scheduledJobId \
-        _AMQ_SCHED_DELIVERY";
+        _AMQ_SCHED_DELIVERY _AMQ_DUPL_ID persistent";
     let arguments = argument_names(include_str!("../../../src/destination/queue.rs"));
     for name in OMITTED.split(' ').chain(arguments.iter().map(String::as_str)) {
         let mut session = Session::receive(&format!("{name}:true\na:1\n{name}:2\n"), "").await;
@@ -106,18 +106,6 @@ fn queue_arguments_are_those_of_the_core() {
     let of_core = argument_names(include_str!("../../../src/destination/queue.rs"));
     assert!(of_core.contains("x-queue-type") && of_core.contains("x-message-ttl"), "{of_core:?}");
     assert_eq!(argument_names(include_str!("../../src/client/draft.rs")), of_core);
-}
-
-#[tokio::test(start_paused = true)]
-async fn persistent_is_copied_only_if_it_is_true() {
-    for (headers, expected) in [
-        ("persistent:true\n", "persistent:true\n\n"),
-        ("persistent:false\n", "\n"),
-        ("persistent:yes\n", "\n"),
-        ("persistent:false\npersistent:true\n", "\n"),
-    ] {
-        assert_eq!(Session::receive(headers, "").await.forwarded().await, expected);
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -206,20 +194,21 @@ async fn transaction_follows_the_same_rules() {
     let begin = connection.frame().await;
     transaction.send("/b").header("a", "new").forward(&original).remove_header("b").await.unwrap();
     let id = header(&begin, "transaction").unwrap();
-    let expected = format!("SEND\ndestination:/b\ntransaction:{id}\na:new\nc:3\n\njob");
+    let expected =
+        format!("SEND\ndestination:/b\ntransaction:{id}\npersistent:true\na:new\nc:3\n\njob");
     assert_eq!(connection.frame().await, expected);
 }
 
 #[tokio::test(start_paused = true)]
-async fn destination_type_is_omitted_only_if_it_contradicts_the_prefix() {
+async fn destination_type_is_copied_only_where_a_new_queue_can_need_it() {
     for (kind, destination, is_copied) in [
         ("MULTICAST", "/queue/b", false),
         ("ANYCAST", "/topic/b", false),
-        ("MULTICAST", "/topic/b", true),
+        ("MULTICAST", "/topic/b", false),
+        ("ANYCAST", "topic://b", false),
         ("ANYCAST", "/queue/b", true),
-        ("MULTICAST", "b", true),
+        ("MULTICAST", "b", false),
         ("ANYCAST", "b", true),
-        ("MULTICAST", "/queues/b", true),
         ("ANYCAST", "/queue//topic/b", true),
         ("warehouse", "/queue/b", true),
     ] {
@@ -230,69 +219,41 @@ async fn destination_type_is_omitted_only_if_it_contradicts_the_prefix() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn destination_type_is_kept_for_a_queue_of_the_own_address() {
-    for (kind, source, destination, is_copied) in [
-        ("MULTICAST", "/topic/a", "/queue/a::q", true),
-        ("MULTICAST", "a", "/queue/a::q", true),
-        ("MULTICAST", "/queue/a::q", "/queue/a::r", true),
-        ("ANYCAST", "/queue/a", "/topic/a::q", true),
-        ("MULTICAST", "/topic/a", "/queue/a", false),
-        ("MULTICAST", "/topic/a", "/queue/b::a", false),
-        ("MULTICAST", "/topic/a", "/queue/ab::q", false),
-        ("MULTICAST", "/topic/DLQ", "/queue/a::q", false),
+async fn copy_to_a_queue_of_its_topic_is_refused_with_the_queue_prefix() {
+    let refused = Err(SendError::Undeliverable(Undeliverable::TopicQueue));
+    for (kind, source, destination, expected) in [
+        ("MULTICAST", "/topic/a", "/queue/a::q", &refused),
+        ("MULTICAST", "a", "/queue/a::q", &refused),
+        ("MULTICAST", "/topic/a", "/topic/a::q", &Ok(())),
+        ("MULTICAST", "/topic/a", "/queue/a", &Ok(())),
+        ("MULTICAST", "/topic/a", "/queue/ab::q", &Ok(())),
+        ("ANYCAST", "/queue/a", "/queue/a::q", &Ok(())),
     ] {
-        let headers = format!("destination-type:{kind}\n_AMQ_ORIG_ADDRESS:a\n");
-        let mut session = Session::receive_from(source, &headers, "").await;
-        let has_type = session.copy_has(destination, "destination-type").await;
-        assert_eq!(has_type, is_copied, "{kind} from {source} to {destination}");
+        let session =
+            Session::receive_from(source, &format!("destination-type:{kind}\n"), "").await;
+        let result = session.client.send(destination).forward(&session.original).await;
+        assert_eq!(&result, expected, "{kind} from {source} to {destination}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn qualified_name_on_another_broker_is_another_address() {
-    let headers = "destination-type:MULTICAST\n_AMQ_DUPL_ID:1\n";
-    for (name, is_copied) in [("destination-type", false), ("_AMQ_DUPL_ID", true)] {
-        let source = Session::receive_from("/topic/a", headers, "").await;
-        let mut mirror = Session::receive("", "").await;
-        mirror.original = source.original;
-        assert_eq!(mirror.copy_has("/queue/a::q", name).await, is_copied, "{name}");
-    }
+async fn copy_to_a_queue_of_its_topic_is_sent_if_the_application_gives_the_type() {
+    const QUEUE: &str = "/queue/a::q";
+    let session = Session::receive_from("/topic/a", "destination-type:MULTICAST\n", "").await;
+    let copy = || session.client.send(QUEUE).forward(&session.original);
+    copy().header("destination-type", "MULTICAST").await.unwrap();
+    let _untyped = session.client.subscribe(QUEUE).await.unwrap();
+    assert!(copy().await.is_err());
+    let typed = session.client.subscribe(QUEUE).header("subscription-type", "ANYCAST");
+    let _typed = typed.await.unwrap();
+    copy().await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn duplicate_id_is_omitted_only_if_the_copy_returns_to_its_address() {
-    for (source, headers, destination, is_copied) in [
-        ("/queue/a", "", "/queue/a", false),
-        ("/queue/a", "", "a", false),
-        ("a", "", "/topic/a", false),
-        ("/topic/a", "", "/queue/a", false),
-        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:a\n", "/queue/a", false),
-        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:/queue/a\n", "a", false),
-        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:a\n", "/queue/DLQ", false),
-        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:a\n", "/queue/b", true),
-        ("/queue/a", "", "/queue/a.failed", true),
-        ("/queue/a", "", "/exchange/a", true),
-        ("/queue/a", "", "/queue//topic/a", true),
-        ("/queue/a", "", "/queue/a::q", false),
-        ("a", "", "a::q", false),
-        ("/queue/a::q", "", "/queue/a", false),
-        ("/queue/DLQ", "_AMQ_ORIG_ADDRESS:a\n", "a::q", false),
-        ("/queue/a", "", "/queue/b::a", true),
-        ("/queue/a", "", "/queue/a:q", true),
-    ] {
-        let headers = format!("_AMQ_DUPL_ID:1\n{headers}");
-        let mut session = Session::receive_from(source, &headers, "").await;
-        let has_id = session.copy_has(destination, "_AMQ_DUPL_ID").await;
-        assert_eq!(has_id, is_copied, "{source} to {destination}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn duplicate_id_is_copied_between_clients_with_connectors() {
-    let source = Session::receive("_AMQ_DUPL_ID:1\n", "").await;
-    let mut mirror = Session::receive("", "").await;
-    mirror.original = source.original;
-    assert!(mirror.copy_has("/a", "_AMQ_DUPL_ID").await);
+async fn headers_of_compression_are_copied_only_with_a_compressed_body() {
+    let headers = "_AMQ_LARGE_COMPRESSED:true\n_AMQ_LARGE_SIZE:5\n";
+    assert_eq!(Session::receive(headers, "plain").await.forwarded().await, "\nplain");
+    assert_eq!(Session::receive(headers, "zip").await.forwarded().await, format!("{headers}\nzip"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -304,7 +265,7 @@ async fn added_artemis_headers_are_always_sent() {
     send.header("_AMQ_SCHED_DELIVERY", "2").await.unwrap();
     assert_eq!(
         session.connection.frame().await,
-        format!("SEND\ndestination:/queue/a\n{headers}\n")
+        format!("SEND\ndestination:/queue/a\npersistent:true\n{headers}\n")
     );
 }
 

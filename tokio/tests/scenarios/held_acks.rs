@@ -1,24 +1,26 @@
-//! `hold_acks` on Artemis, which applies an ACK at once and keeps reading after an ERROR.
+//! How a transaction keeps its job on the servers that would apply its ACK despite a refused SEND.
 
 use core::pin::pin;
 
 use stomp_tokio::proto::Limits;
-use stomp_tokio::{AckMode, Client, Error, Message, Transaction};
+use stomp_tokio::{AckMode, Client, EndReason, Error, Message, Transaction};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::acknowledgements::{confirm_all, three_jobs};
 use crate::peer::{
-    ARTEMIS, Connection, assert_pending, config, header, secs, start_as, within_a_second,
+    ACTIVEMQ, ARTEMIS, Connection, RABBITMQ, assert_pending, config, header, secs, start_as,
+    within_a_second,
 };
 
 const MODE: AckMode = AckMode::ClientIndividual;
 
-/// Begins a transaction that sends one result and holds the ACKs of `jobs`. Returns it with the SEND.
+/// Begins a transaction that sends one result and acknowledges `jobs`. Returns it with the SEND.
 async fn begin_with_result(
     client: &Client,
     connection: &mut Connection,
     jobs: &[&Message],
 ) -> (Transaction, String) {
-    let transaction = client.begin().await.unwrap().hold_acks();
+    let transaction = client.begin().await.unwrap();
     assert!(connection.frame().await.starts_with("BEGIN"));
     transaction.send("results").await.unwrap();
     for job in jobs {
@@ -34,12 +36,12 @@ async fn answer(connection: &mut Connection, request: &str, command: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn acks_are_written_after_all_receipts_and_commit_waits_until_they_are_confirmed() {
-    for mode in [MODE, AckMode::Client] {
+    for (server, mode) in [(ARTEMIS, MODE), (ARTEMIS, AckMode::Client), (RABBITMQ, MODE)] {
         for (max_outbox_len, is_commit_first) in
             [(1, false), (1, true), (4096, false), (4096, true)]
         {
             let limits = Limits { max_outbox_len, max_pending_receipts: 1, ..Limits::CLIENT };
-            let (client, _peer, mut connection) = start_as(config().limits(limits), ARTEMIS).await;
+            let (client, _peer, mut connection) = start_as(config().limits(limits), server).await;
             let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, mode).await;
             let (transaction, send) = begin_with_result(&client, &mut connection, &[&a, &b]).await;
             let mut commit = pin!(transaction.commit());
@@ -92,7 +94,7 @@ async fn a_call_during_the_commit_never_causes_a_second_or_late_acknowledgement(
     for (call, result, frames) in [
         ("nack", Ok(()), "ACK:a"),
         ("later ack", Err(Error::ConnectionLost), "ACK:b"),
-        ("unsubscribe", Err(Error::ConnectionLost), "UNSUBSCRIBE:1"),
+        ("unsubscribe", Ok(()), "ACK:a UNSUBSCRIBE:1"),
         ("drop", Ok(()), "ACK:a UNSUBSCRIBE:1"),
         ("disconnect", Ok(()), "ACK:a DISCONNECT"),
     ] {
@@ -105,7 +107,7 @@ async fn a_call_during_the_commit_never_causes_a_second_or_late_acknowledgement(
         match call {
             "nack" => assert_eq!(a.nack().await, Err(Error::Stale)),
             "later ack" => b.ack().await.unwrap(),
-            "unsubscribe" => assert_pending(jobs.unsubscribe()).await,
+            "unsubscribe" => within_a_second(jobs.unsubscribe()).await.unwrap(),
             "drop" => drop(jobs),
             _ => assert_pending(client.disconnect()).await,
         }
@@ -128,18 +130,97 @@ async fn a_dropped_commit_leaves_the_job_unacknowledged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_acks_that_were_held_follow_the_commit_with_or_without_receipts() {
+async fn acks_follow_the_commit_with_or_without_receipts() {
+    const DISCARD: [(&str, &str); 1] = [("requeue", "false")];
     for receipts in [false, true] {
         let (client, _peer, mut connection) = start_as(config().receipts(receipts), ARTEMIS).await;
         let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, MODE).await;
         let transaction = client.begin().await.unwrap();
         transaction.ack(&a).await.unwrap();
-        let transaction = transaction.hold_acks();
-        transaction.nack_with(&b, &[("requeue", "false")]).await.unwrap();
+        transaction.nack_with(&b, &DISCARD).await.unwrap();
         transaction.ack(&c).await.unwrap();
         let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
-        assert_eq!(outcome, (Ok(()), "BEGIN ACK:a COMMIT NACK:b ACK:c".into()));
-        assert_eq!([a.ack().await, c.ack().await], [Ok(()), Ok(())]);
+        assert_eq!(outcome, (Ok(()), "BEGIN COMMIT ACK:a NACK:b ACK:c".into()));
+        assert_eq!(
+            [a.ack().await, b.nack_with(&DISCARD).await, c.ack().await],
+            [Ok(()), Ok(()), Ok(())]
+        );
         assert_eq!(confirm_all(&mut connection).await, "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rabbitmq_gets_the_acks_before_commit_only_without_a_send_or_after_unsubscribe() {
+    for (has_send, unsubscribes, frames) in [
+        (true, false, "BEGIN SEND COMMIT ACK:a ACK:b ACK:c"),
+        (false, false, "BEGIN ACK:a ACK:b ACK:c COMMIT"),
+        (true, true, "BEGIN SEND ACK:a ACK:b ACK:c UNSUBSCRIBE:1 COMMIT"),
+    ] {
+        let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+        let (jobs, [_, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        let mut jobs = Some(jobs);
+        let work = async {
+            let transaction = client.begin().await?;
+            transaction.ack(&b).await?;
+            transaction.ack(&c).await?;
+            if has_send {
+                transaction.send("results").await?;
+            }
+            if unsubscribes {
+                jobs.take().unwrap().unsubscribe().await?;
+            }
+            transaction.commit().await
+        };
+        assert_eq!(tokio::join!(work, confirm_all(&mut connection)), (Ok(()), frames.into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_waits_for_the_receipts_of_its_sends_on_activemq() {
+    let rejected = Error::Rejected { message: String::new(), explanation: String::new() };
+    for (command, is_nacked, result, frames) in [
+        ("RECEIPT", false, Ok(()), "COMMIT"),
+        ("ERROR", false, Err(rejected), ""),
+        ("RECEIPT", true, Err(Error::Stale), "ABORT NACK:a"),
+    ] {
+        let (client, _peer, mut connection) = start_as(config(), ACTIVEMQ).await;
+        let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
+        let (transaction, send) = begin_with_result(&client, &mut connection, &[&a]).await;
+        let mut commit = pin!(transaction.commit());
+        assert_pending(&mut commit).await;
+        // The wait holds back no other call.
+        client.send("other").no_receipt().await.unwrap();
+        assert_eq!(confirm_all(&mut connection).await, "ACK:a SEND");
+        if is_nacked {
+            a.nack().await.unwrap();
+        }
+        answer(&mut connection, &send, command).await;
+        assert_eq!(tokio::join!(commit, confirm_all(&mut connection)), (result, frames.into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_that_waits_for_a_window_full_of_held_acks_gets_the_cause() {
+    for (body_len, is_full) in [(4000, false), (6000, true)] {
+        let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
+        let mut jobs = connection.confirm_subscribe(client.subscribe("/a").ack_mode(MODE)).await;
+        let transaction = client.begin().await.unwrap();
+        for id in ["a", "b"] {
+            let head =
+                format!("MESSAGE\nsubscription:1\nmessage-id:{id}\nack:{id}\ndestination:/a");
+            connection.write(&format!("{head}\n\n{}\0", "x".repeat(body_len))).await;
+            transaction.ack(&jobs.next().await.unwrap()).await.unwrap();
+        }
+        // A slow transaction is harmless while nobody waits for a message.
+        sleep(secs(100)).await;
+        assert_eq!(jobs.end_reason(), None);
+
+        let start = Instant::now();
+        let has_ended = matches!(timeout(secs(100), jobs.next()).await, Ok(None));
+        assert_eq!(has_ended && start.elapsed() <= secs(30), is_full);
+        assert_eq!(jobs.end_reason(), is_full.then_some(EndReason::WindowFull { window: 10_240 }));
+        let (result, frames) = tokio::join!(transaction.commit(), confirm_all(&mut connection));
+        assert_eq!(result, Ok(()));
+        assert!(frames.starts_with("BEGIN COMMIT ACK:a ACK:b"), "{frames}");
     }
 }

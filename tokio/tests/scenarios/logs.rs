@@ -118,7 +118,7 @@ async fn each_frame_is_logged_on_one_line_without_secrets() {
             r#"received CONNECTED version:"1.2" key:<redacted>"#,
             r#"sending SUBSCRIBE id:"1" destination:"/a" key:<redacted> receipt:"1""#,
             r#"received RECEIPT receipt-id:"1""#,
-            r#"sending SEND destination:"/a" Authorization:<redacted> note:"a" content-length:"3" body="1\n2""#,
+            r#"sending SEND destination:"/a" persistent:"true" Authorization:<redacted> note:"a" content-length:"3" body="1\n2""#,
             r#"received MESSAGE subscription:"1" message-id:"a\nb" <malformed header, 8 bytes> body="\x1b""#,
             r#"received ERROR message:"no" key:<redacted> body="full""#,
         ]
@@ -172,7 +172,8 @@ async fn frames_queued_after_logging_starts_are_logged_once_and_truncated() {
     }
     while !connection.frame().await.is_empty() {}
     let body = format!(r#"content-length:"20000" body="{}"… (20000 bytes)"#, "x".repeat(128));
-    let expected = (0..100).map(|number| format!(r#"sending SEND destination:"/{number}" {body}"#));
+    let expected = (0..100)
+        .map(|number| format!(r#"sending SEND destination:"/{number}" persistent:"true" {body}"#));
     assert_eq!(frames(), expected.collect::<Vec<_>>());
 }
 

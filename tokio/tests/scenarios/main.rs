@@ -24,6 +24,7 @@ mod requests;
 mod resending;
 mod resubscribing;
 mod retention;
+mod safe_sends;
 mod scheduling;
 mod sending;
 mod splitting;

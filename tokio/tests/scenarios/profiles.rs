@@ -163,7 +163,12 @@ async fn content_type_is_added_to_a_binary_body_only_for_spring() {
     let binary = &[0x89, b'P', 0xff][..];
     for (profile, body, own_type, expected) in [
         (Profile::Spring, binary, None, Some("application/octet-stream")),
-        (Profile::Spring, binary, Some("image/png"), Some("image/png")),
+        (
+            Profile::Spring,
+            binary,
+            Some("Application/Octet-Stream"),
+            Some("Application/Octet-Stream"),
+        ),
         (Profile::Spring, "€".as_bytes(), None, None),
         (Profile::Generic, binary, None, None),
     ] {

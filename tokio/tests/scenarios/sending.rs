@@ -144,7 +144,7 @@ async fn content_length_can_be_left_out_unless_the_body_has_a_nul() {
     let text = |body| client.send("/a").body(body).content_length(ContentLength::Omit).no_receipt();
     assert!(matches!(text("a\0b").await, Err(SendError::Refused(_))));
     text("text").await.unwrap();
-    assert_eq!(connection.frame().await, "SEND\ndestination:/a\n\ntext");
+    assert_eq!(connection.frame().await, "SEND\ndestination:/a\npersistent:true\n\ntext");
 }
 
 #[tokio::test(start_paused = true)]

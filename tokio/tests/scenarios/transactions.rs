@@ -123,7 +123,7 @@ async fn held_acks_are_written_only_with_commit() {
 #[tokio::test(start_paused = true)]
 async fn nack_of_a_covered_message_is_never_lost_to_a_commit() {
     for (server, result, frames) in [
-        ("RabbitMQ/4", Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT NACK:a"),
+        ("RabbitMQ/4", Err(Error::Stale), "BEGIN ABORT NACK:a"),
         ("ActiveMQ/5", Err(Error::Stale), "BEGIN ACK:b ABORT NACK:a"),
     ] {
         let (client, mut connection) = start_with(server).await;
@@ -142,6 +142,7 @@ async fn commit_after_unsubscribe_fails_only_if_a_late_ack_would_fail() {
         ("ActiveMQ/5", true, Ok(()), "BEGIN ACK:a COMMIT UNSUBSCRIBE:1"),
         ("ActiveMQ/5", false, Err(Error::Stale), "BEGIN ACK:a UNSUBSCRIBE:1 ABORT"),
         ("RabbitMQ/4", false, Ok(()), "BEGIN ACK:a UNSUBSCRIBE:1 COMMIT"),
+        ("ActiveMQ-Artemis/2", false, Ok(()), "BEGIN COMMIT ACK:a UNSUBSCRIBE:1"),
     ] {
         let (client, mut connection) = start_with(server).await;
         let (jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
@@ -171,7 +172,7 @@ async fn transaction_refuses_a_message_of_another_client() {
 #[tokio::test(start_paused = true)]
 async fn commit_fails_where_a_later_cumulative_ack_has_consumed_its_message() {
     for (server, result, frames) in [
-        ("RabbitMQ/4", Ok(()), "BEGIN ACK:a ACK:b COMMIT"),
+        ("RabbitMQ/4", Ok(()), "BEGIN ACK:b ACK:a COMMIT"),
         ("ActiveMQ/5", Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT"),
         ("stomp-broker/0", Ok(()), "BEGIN ACK:a ACK:b COMMIT"),
     ] {
@@ -187,18 +188,18 @@ async fn commit_fails_where_a_later_cumulative_ack_has_consumed_its_message() {
 
 #[tokio::test(start_paused = true)]
 async fn nack_of_a_message_in_a_transaction_precedes_a_later_cumulative_ack() {
-    for server in ["RabbitMQ/4", "ActiveMQ/5", "stomp-broker/0"] {
+    for (server, frames) in [
+        ("RabbitMQ/4", "BEGIN ABORT NACK:a ACK:b"),
+        ("ActiveMQ/5", "BEGIN ACK:a ABORT NACK:a ACK:b"),
+        ("stomp-broker/0", "BEGIN ACK:a ABORT NACK:a ACK:b"),
+    ] {
         let (client, mut connection) = start_with(server).await;
         let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         let transaction = client.begin().await.unwrap();
         transaction.ack(&a).await.unwrap();
         a.nack().await.unwrap();
         b.ack().await.unwrap();
-        assert_eq!(
-            confirm_all(&mut connection).await,
-            "BEGIN ACK:a ABORT NACK:a ACK:b",
-            "{server}"
-        );
+        assert_eq!(confirm_all(&mut connection).await, frames, "{server}");
 
         transaction.send("/b").await.unwrap();
         transaction.ack(&c).await.unwrap();

@@ -152,7 +152,10 @@ async fn over_wss_each_frame_is_one_message_and_the_client_closes_cleanly() {
 
     let send = |body: Vec<u8>| within_a_second(client.send("/a").body(body).no_receipt());
     tokio::try_join!(send(Vec::new()), send(vec![0xFF; 300_000])).unwrap();
-    assert_eq!(socket.next().await.unwrap().unwrap(), "SEND\ndestination:/a\n\n\0".into());
+    assert_eq!(
+        socket.next().await.unwrap().unwrap(),
+        "SEND\ndestination:/a\npersistent:true\n\n\0".into()
+    );
     let binary = within_a_second(socket.next()).await.unwrap().unwrap();
     assert!(binary.is_binary() && binary.into_data().ends_with(b"\xFF\0"));
     socket.send(Message::Ping("a".into())).await.unwrap();

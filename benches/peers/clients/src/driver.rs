@@ -49,7 +49,7 @@ async fn send(driver: &mut TcpDriver, count: usize) {
     for _ in 0..count {
         // Like async-stomp's `feed`, this waits while too much output is unwritten.
         assert!(matches!(driver.next_event_or(ready(())).await, Some(Next::Work(()))));
-        driver.session().send(&SendRequest::new(QUEUE).body(BODY.to_vec())).unwrap();
+        driver.session().send(&send_request()).unwrap();
     }
 }
 
@@ -59,9 +59,13 @@ async fn send_confirmed(driver: &mut TcpDriver, window: usize, count: usize) {
         while sent < count.min(confirmed + window) {
             let client = driver.session();
             let receipt = client.next_receipt();
-            client.send(&SendRequest::new(QUEUE).body(BODY.to_vec()).receipt(receipt)).unwrap();
+            client.send(&send_request().receipt(receipt)).unwrap();
             sent += 1;
         }
         assert!(matches!(driver.next_event().await, Some(Event::Receipt(_))));
     }
+}
+
+fn send_request() -> SendRequest<'static> {
+    SendRequest::new(QUEUE).header("persistent", "true").body(BODY.to_vec())
 }

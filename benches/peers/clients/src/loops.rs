@@ -207,7 +207,9 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
     const TIMEOUT: Duration = Duration::from_secs(60);
 
     let client = iridium_stomp::Connection::connect(address, LOGIN, LOGIN, "0,0").await.unwrap();
-    let frame = || Frame::new("SEND").header("destination", QUEUE).set_body(BODY);
+    let frame = || {
+        Frame::new("SEND").header("destination", QUEUE).header("persistent", "true").set_body(BODY)
+    };
     match kind {
         Loop::Queue(..) => unreachable!("only stomp-tokio's `Client` has this mode"),
         Loop::Next(_) | Loop::Ack => {
@@ -356,7 +358,9 @@ async fn connect_async_stomp(address: &str) -> async_stomp::client::ClientTransp
 }
 
 fn send_frame(receipt: Option<usize>) -> Message<ToServer> {
-    let headers = receipt.map(|number| vec![("receipt".to_owned(), number.to_string())]);
+    // `stomp_tokio::Client` adds this header by itself.
+    let mut headers = vec![("persistent".to_owned(), "true".to_owned())];
+    headers.extend(receipt.map(|number| ("receipt".to_owned(), number.to_string())));
     let (destination, body) = (QUEUE.to_owned(), Some(BODY.to_vec()));
-    ToServer::Send { destination, transaction: None, headers, body }.into()
+    ToServer::Send { destination, transaction: None, headers: Some(headers), body }.into()
 }

@@ -14,9 +14,9 @@
 
     <acceptors>
       <acceptor name="stock">tcp://127.0.0.1:${port.stock}?tcpSendBufferSize=1048576;tcpReceiveBufferSize=1048576;protocols=STOMP;useEpoll=true</acceptor>
-      <!-- Most tests need /queue/ and /topic/ to mean what they do on the other servers. -->
+      <!-- The tests with raw frames need /queue/ and /topic/ to mean what they do on the other servers. -->
       <acceptor name="prefixed">tcp://127.0.0.1:${port.prefixed}?tcpSendBufferSize=1048576;tcpReceiveBufferSize=1048576;protocols=STOMP;useEpoll=true;anycastPrefix=/queue/;multicastPrefix=/topic/</acceptor>
-      <!-- The manual's remedy for replies to JMS requesters. -->
+      <!-- An operator can also make the schemes of JMS prefixes. -->
       <acceptor name="jms">tcp://127.0.0.1:${port.jms}?protocols=STOMP;anycastPrefix=/queue/,queue://,temp-queue://;multicastPrefix=/topic/,topic://,temp-topic://</acceptor>
     </acceptors>
 
@@ -44,6 +44,17 @@
       </security-setting>
       <!-- Refuses with AMQ229213. -->
       <security-setting match="denied-queue">
+        <permission type="createAddress" roles="amq"/>
+      </security-setting>
+      <!-- The same on the stock acceptor, where the prefix is part of the address. -->
+      <security-setting match="/queue/secret">
+        <permission type="createAddress" roles="amq"/>
+        <permission type="createDurableQueue" roles="amq"/>
+      </security-setting>
+      <security-setting match="/queue/denied-address">
+        <permission type="createAddress" roles="nobody"/>
+      </security-setting>
+      <security-setting match="/queue/denied-queue">
         <permission type="createAddress" roles="amq"/>
       </security-setting>
     </security-settings>

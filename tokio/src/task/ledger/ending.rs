@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stomp_proto::Frame;
 use stomp_proto::client::{ReceiptId, Sent, Unconfirmed};
 
-use super::{Entry, Ledger, Marks, PendingFrame, expected, expiry};
+use super::{Entry, Ledger, Marks, PendingFrame, Relayed, expected, expiry};
 use crate::error::CallError;
 use crate::profile::{Peer, is_never_denied};
 use crate::task::call::{Call, Key, Operation};
@@ -42,6 +42,7 @@ impl Ledger {
         let oldest = self.pending.iter().next().map(|(_, key)| *key);
         self.pending = SortedQueue::default();
         self.marks = Marks::default();
+        self.relayed = Relayed::default();
         self.window.end_session();
 
         let lost = self.ready().filter(|call| call.operation.ends_with_session());

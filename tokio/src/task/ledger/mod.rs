@@ -5,6 +5,7 @@
 //! receipt has not arrived is *pending*.
 
 mod ending;
+mod relayed;
 mod window;
 
 use std::collections::BTreeSet;
@@ -12,6 +13,7 @@ use std::collections::BTreeSet;
 use stomp_proto::client::{ReceiptId, Sent};
 use tokio::time::Instant;
 
+use self::relayed::Relayed;
 use self::window::Window;
 use super::call::{Call, Key, Operation};
 use super::sorted_queue::SortedQueue;
@@ -39,6 +41,7 @@ pub(super) struct Ledger {
     /// How many of the unfinished calls are flushes.
     flushes: usize,
     window: Window,
+    relayed: Relayed,
     /// The subscriptions whose resubscribe was pending in a session that [may have ended with a
     /// refusal](crate::profile::Peer::can_hide_refusal), and that have not been confirmed since.
     lost_resubscribes: BTreeSet<Key>,
@@ -147,7 +150,11 @@ impl Ledger {
     }
 
     pub(super) fn next_alarm(&self) -> Option<Instant> {
-        self.first_alarm().map(|(time, _)| time)
+        let alarm = self.first_alarm().map(|(time, _)| time);
+        match self.relayed.deadline() {
+            Some(deadline) => Some(alarm.map_or(deadline, |alarm| alarm.min(deadline))),
+            None => alarm,
+        }
     }
 
     fn first_alarm(&self) -> Option<(Instant, Key)> {
@@ -207,6 +214,11 @@ impl Ledger {
         self.pending.insert(receipt, key);
     }
 
+    /// Starts the timeout of a call that becomes pending only because it goes through Spring's relay.
+    pub(super) fn expect_relay_receipt(&mut self, key: Key, now: Instant) {
+        self.relayed.add(key, now);
+    }
+
     /// Records a frame whose call returns `Ok` without a receipt.
     pub(super) fn queued_unreceipted(&mut self, end: u64) {
         self.marks.unreceipted_end = end;
@@ -254,6 +266,7 @@ impl Ledger {
             self.window.confirm();
             self.suspicious_losses = 0;
         }
+        self.relayed.confirm(key);
         self.release(&entry.call, false);
         Some(entry.call)
     }
@@ -262,6 +275,7 @@ impl Ledger {
         let Entry { call, frame, .. } = self.entries.remove(key)?;
         if let Some(PendingFrame { receipt, end, .. }) = frame {
             self.pending.remove(receipt);
+            self.relayed.remove(key);
             self.marks.untracked = self.marks.untracked.max(end);
             if matches!(call.operation, Operation::Send { .. }) {
                 self.window.remove_pending();
@@ -308,12 +322,17 @@ impl Ledger {
 
     /// Removes a call that has timed out or expired.
     pub(super) fn next_overdue(&mut self, now: Instant) -> Option<(Call, CallError)> {
+        if let Some(key) = self.relayed.overdue(now) {
+            return self.fail(key, CallError::NoReceipt);
+        }
         while let Some((time, key)) = self.first_alarm().filter(|(time, _)| *time <= now) {
             let entry = expected(self.entries.get(key))?;
             let error = if entry.call.deadline == Some(time) {
                 let is_suspect = entry.is_message() && entry.suspicions > 0;
                 if is_suspect && self.suspicious_losses >= MAX_SUSPICIOUS_LOSSES {
                     entry.unless_written(CallError::TimedOut)
+                } else if self.relayed.contains(key) {
+                    CallError::NoReceipt
                 } else {
                     CallError::TimedOut
                 }

@@ -10,13 +10,15 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::{ClientState, FirstReceipt, SHRINK_DELAY, TransportState};
-use crate::error::{CallError, EndReason, Error};
+use crate::error::{CallError, EndReason, Error, Undeliverable};
+use crate::profile::Peer;
 use crate::status::SubscriptionStatus;
-use crate::task::call::{Call, Instruction, Key, Operation, SubscribeOptions};
+use crate::task::call::{Call, Instruction, Key, Operation, OutgoingMessage, SubscribeOptions};
 use crate::task::frames::{ProtoClient, Queued, queued_len};
 use crate::task::message_queue::{Acking, Bounds, MessageQueue};
 use crate::task::replies::REPLY_QUEUE;
 use crate::task::requests::Requests;
+use crate::task::subscriptions::{Route, Subscriptions};
 use crate::task::unacked::Unacked;
 use crate::task::unsubscribes::{Unsubscribe, never_waits};
 
@@ -127,6 +129,11 @@ impl ClientState {
         call: &Call,
         now: Instant,
     ) -> Option<Result<(), CallError>> {
+        if let Operation::Send { message, .. } = &call.operation {
+            if message.has_relay_receipt(&self.peer) {
+                return None;
+            }
+        }
         if let Attempt::Done(result) = self.try_queue(Some(call), now) {
             Some(result)
         } else {
@@ -203,6 +210,13 @@ impl ClientState {
         if is_overdue || (is_congested && call.expires().is_some()) || self.ledger.must_wait(call) {
             return Attempt::Blocked;
         }
+        if let Operation::Send { message, .. } | Operation::SendInTransaction { message, .. } =
+            &call.operation
+        {
+            if let Err(cause) = check_message(message, &self.peer, &self.subscriptions) {
+                return Attempt::Done(Err(CallError::Undeliverable(cause)));
+            }
+        }
         self.shrink_at.get_or_insert_with(|| now + SHRINK_DELAY);
         let mut requests = Requests {
             protocol,
@@ -229,6 +243,17 @@ impl ClientState {
                 self.first_receipt.expect(now);
                 if self.ledger.pending().next().is_none() {
                     live.oldest_pending_since = Some(now);
+                }
+                let has_relay_receipt = match &call.operation {
+                    Operation::Send { message, .. } => message.has_relay_receipt(&self.peer),
+                    Operation::Commit { transaction } => {
+                        live.transactions.has_relay_receipt(*transaction)
+                    }
+                    _ => false,
+                };
+                if has_relay_receipt {
+                    let key = call.key;
+                    self.ledger.expect_relay_receipt(key, now);
                 }
                 Attempt::Pending(receipt, queued_len(protocol))
             }
@@ -339,7 +364,13 @@ impl ClientState {
                 // Cancel the subscription's resubscribe, if one is unfinished.
                 self.ledger.remove(subscription);
                 self.resubscribes.forget(subscription);
-                self.subscriptions.end(subscription, EndReason::Drained);
+                let route = self.subscriptions.get(subscription).map(|entry| entry.route);
+                if result.is_ok() && matches!(route, Some(Route::Live(_))) {
+                    // Its UNSUBSCRIBE has to wait for a transaction's acknowledgements.
+                    self.subscriptions.release(subscription);
+                } else {
+                    self.subscriptions.end(subscription, EndReason::Drained);
+                }
             }
             // Nobody gets the result of this call, so `flush` has to report that it was discarded.
             Operation::Settle(settlement) if !is_awaited && !settlement.has_receipt => {
@@ -363,6 +394,28 @@ impl ClientState {
         };
         self.subscriptions.end(key, reason);
     }
+}
+
+/// Fails if the server would lose a message without reporting that.
+fn check_message(
+    message: &OutgoingMessage,
+    peer: &Peer,
+    subscriptions: &Subscriptions,
+) -> Result<(), Undeliverable> {
+    if message.may_miss_topic_queue && message.header("destination-type").is_none() {
+        // Only the application can know the type of this queue.
+        let is_anycast =
+            |(name, value): &(String, String)| name == "subscription-type" && value == "ANYCAST";
+        let mut entries = subscriptions.keys().into_iter().filter_map(|key| subscriptions.get(key));
+        let is_read_as_anycast = entries.any(|entry| {
+            entry.options.destination == message.destination
+                && entry.options.headers.iter().any(is_anycast)
+        });
+        if !is_read_as_anycast {
+            return Err(Undeliverable::TopicQueue);
+        }
+    }
+    peer.check_body(&message.destination, &message.headers, &message.body)
 }
 
 impl Drop for CallAnswer {
