@@ -2,7 +2,7 @@
 //!
 //! Each test runs on every available server, and ends by counting what the server still holds.
 //! `testing::Broker` and stomp-broker are always available. `tests/interop/run` starts the others
-//! and passes their URLs in the environment; see `tests/interop/README.md`. On the first two, long
+//! and passes their URLs in the environment; see `tests/README.md`. On the first two, long
 //! checks use fewer messages and shorter waits unless `STOMP_TEST_FULL` is set.
 
 #![cfg(test)]
