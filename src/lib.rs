@@ -4,7 +4,7 @@
 //! transactions. Its state machines use no socket, clock or thread, so they run on any runtime,
 //! in WebAssembly and without `std`.
 //!
-//! **New to STOMP or to sans-IO libraries? Start with the [guide].**
+//! **New to STOMP or to sans-IO libraries? Start with the [tutorial](guide).**
 //!
 //! If you want an async client that connects and reconnects by itself, use
 //! [`stomp-tokio`](https://docs.rs/stomp-tokio), which is built on this crate.
@@ -64,10 +64,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The guide also covers [TLS, tokio and other runtimes](guide::loops),
-//! [WebSocket](guide::websocket), [clients](guide::client) and [brokers](guide::broker). To put the
-//! crate behind an API of your own, read [Inside your own library](guide::library). If a server does
-//! something unexpected, look up the symptom in [Pitfalls](guide::pitfalls).
+//! The guide also covers [clients](guide::client), [servers](guide::server), and
+//! [drivers and embedding](guide::drivers). If a server does something unexpected, look up the symptom
+//! in [Real brokers](guide::pitfalls).
 //!
 //! # Overview
 //!
@@ -100,8 +99,7 @@
 //!   occurs exactly once.
 //! * Memory is bounded by [`Limits`]. If you stop polling events, the driver stops reading.
 //!
-//! The crate does not open connections, implement TLS or WebSocket, reconnect by itself, or store
-//! messages.
+//! The crate does not open connections, implement TLS or WebSocket, or store messages.
 //!
 //! # Features
 //!
@@ -109,7 +107,7 @@
 //! |---|---|
 //! | `std` (default) | Adds the `blocking` and `driver` modules, vectored writes, and run-time CPU detection for finding the end of a body and for checking its UTF-8, the latter with the `simdutf8` crate. Without it the crate needs only `core` and `alloc`. |
 //! | `simd` | Scans headers 16 bytes at a time instead of 8, using the `wide` crate. See `docs/performance.md` in the repository for the effect. |
-//! | `portable-atomic` | Supports targets without compare-and-swap, such as `thumbv6m-none-eabi`. See the [guide](guide::embedded). |
+//! | `portable-atomic` | Supports targets without compare-and-swap, such as `thumbv6m-none-eabi`. See the [guide](guide::drivers#without-std). |
 
 #![no_std]
 #![forbid(unsafe_code)]

@@ -4,8 +4,7 @@
 //! [`Event`]s. It does no I/O: a driver moves the bytes with the methods of
 //! [`Session`](crate::Session).
 //!
-//! For examples, read the guide's [introduction](crate::guide), then
-//! [`messaging`](crate::guide::messaging) and [`client`](crate::guide::client).
+//! For examples, read the [tutorial](crate::guide), then [Writing a client](crate::guide::client).
 //!
 //! # States
 //!

@@ -195,7 +195,7 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues a NACK frame, which reports that a message was not consumed. The broker decides
-    /// whether to redeliver it. See [the guide](crate::guide::messaging#rejecting-a-message) for an
+    /// whether to redeliver it. See [the guide](crate::guide#rejecting-a-message) for an
     /// example.
     ///
     /// The caveats of [`Client::ack`] apply.

@@ -14,7 +14,7 @@ impl<I: Instant> Client<I> {
     ///
     /// Attach it to [`SendRequest`]s and [`AckRequest`]s, then [commit](Client::commit) or
     /// [abort](Client::abort) it. To add headers or a receipt, use [`Client::begin_with`]. See
-    /// [the guide](crate::guide::messaging#transactions) for an example.
+    /// [the guide](crate::guide#transactions) for an example.
     ///
     /// # Errors
     ///
@@ -73,15 +73,17 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues a COMMIT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
-    /// [receipt](EndTransaction::receipt). See [the guide](crate::guide::messaging#transactions) for
+    /// [receipt](EndTransaction::receipt). See [the guide](crate::guide#transactions) for
     /// an example.
     ///
     /// # Errors
     ///
     /// Fails like [`Client::send`], except that a full outbox is no error. The error contains the
-    /// transaction, so that you can retry. A transaction from before [`Client::reconnect`] stays
-    /// [stale](crate::UsageError::Stale), and the broker has discarded its SENDs.
-    /// The error guide explains [when to repeat it](crate::guide::errors#usageerror).
+    /// transaction, so that you can retry.
+    ///
+    /// A transaction from before [`Client::reconnect`] stays [stale](crate::UsageError::Stale), and
+    /// the broker has discarded its SENDs. If it answers a message that the broker will redeliver,
+    /// wait for that message. Otherwise repeat it from `begin`, without its stale ACKs.
     pub fn commit<'a>(
         &mut self,
         request: impl Into<EndTransaction<'a>>,
@@ -90,7 +92,7 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues an ABORT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
-    /// receipt. See [the guide](crate::guide::messaging#transactions) for an example.
+    /// receipt. See [the guide](crate::guide#transactions) for an example.
     ///
     /// # Errors
     ///

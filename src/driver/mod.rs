@@ -3,7 +3,7 @@
 //!
 //! You implement [`Transport`] for your connection, pass the current time to
 //! [`Driver::poll_event`], and set a timer for [`Driver::deadline`]. The
-//! [guide](crate::guide::loops#other-runtimes) does this for smol. For tokio use
+//! [guide](crate::guide::drivers#other-runtimes) does this for smol. For tokio use
 //! `stomp_tokio::Driver`, and for threads use [`blocking::Driver`](crate::blocking::Driver). Both
 //! are built on this module.
 //!
@@ -15,7 +15,8 @@
 //! *Work* is a value of your own that a driver waits for along with the session's events, such as the
 //! next message to send from a channel. You pass its source to [`Driver::poll_event_or`], or to
 //! `next_event_or` in the other two drivers, and get back either an event or work. The
-//! [guide](crate::guide::threads) has complete programs. This section applies to all three drivers.
+//! [guide](crate::guide::client#threads-and-tasks) has an example. This section applies to all
+//! three drivers.
 //!
 //! **A slow peer slows your work down.** The driver takes work only while the session is connected and
 //! at most 64 KiB wait in the outbox, its buffer of unwritten frames. If the peer reads slowly, your
@@ -27,17 +28,16 @@
 //! that is always ready. The driver does not check other [limits](crate::Limits), so a frame can still
 //! be refused at `max_pending_receipts` or `max_unacknowledged`.
 //!
-//! **A future that you pass as work must be cancel safe**, because it is dropped whenever an event
-//! comes first. A channel's `recv` is safe. A future that removes a message from a database would lose
-//! that message, so run it in a task of its own and pass on its result through a channel. The guide
-//! has [more rules for servers](crate::guide::broker#rules-for-your-own-server).
+//! **A future that you pass as work must be cancel safe**, as a channel's `recv` is, because it is
+//! dropped whenever an event comes first. The guide has
+//! [more rules for servers](crate::guide::server#with-a-store).
 //!
 //! ## If the peer stops reading
 //!
 //! If the driver held work back for ever, your loop would never see that its channel has ended, and
 //! would never disconnect. So when nothing could be written for 5 s, the driver takes work again,
 //! until the outbox is full. If you have more to send than the outbox holds, the loop still blocks,
-//! and you need [a timeout](crate::guide::threads#if-the-broker-stops-reading) to give up.
+//! and you need [a timeout](crate::guide::client#if-the-broker-stops-reading) to give up.
 //!
 //! A WebSocket takes a whole frame at once and hides its progress, so a slow peer can look like one
 //! that has stopped. After a large frame, the driver therefore waits 5 s for each 64 KiB of it, up to
@@ -64,8 +64,8 @@
 //! heart-beats after DISCONNECT. During a pause that frame stays undecoded in the inbox, so the server
 //! still expects heart-beats. When they time out, the driver returns [`Activity::Ending`] with
 //! [`PeerSilent`](crate::CloseReason::PeerSilent), and stops taking work. Dropping the driver would
-//! lose the client's last requests, so resume events and handle them until `Closed`. The guide's
-//! [gateway](crate::guide::gateway) shows what to do if you cannot resume yet.
+//! lose the client's last requests, so resume events and handle them until `Closed`.
+//! `examples/guide/gateway.rs` shows what to do if you cannot resume yet.
 
 mod link;
 mod schedule;
@@ -84,16 +84,11 @@ pub use self::transport::{Received, Transport};
 use crate::session::Session;
 
 /// Drives a session over a [`Transport`], without a runtime, timer or clock of its own. See the
-/// [guide](crate::guide::loops#other-runtimes) for an example.
+/// [guide](crate::guide::drivers#other-runtimes) for an example.
 ///
-/// The driver only works while you poll it. A handler that takes longer than the heart-beat
-/// interval should run in another task.
-///
-/// # One waker
-///
-/// Every `poll_` method both reads and writes, and only the waker of the latest call is woken. If two
-/// tasks share a driver, as the halves of a split `Stream` and `Sink` do, one flush leaves the reader
-/// asleep for ever. Poll with [a waker that wakes both](crate::guide::library#one-waker).
+/// The driver reads, writes and sends heart-beats only while you poll it, and wakes only the task
+/// that polled it last. If two tasks share a driver, poll with
+/// [a waker that wakes both](crate::guide::drivers#one-waker).
 pub struct Driver<S: Session, T> {
     session: S,
     link: Link<T>,

@@ -18,8 +18,8 @@ use crate::session::Outbox;
 ///
 // stomp-tokio shows these docs too, and that page does not exist when this crate is a dependency.
 // The first definition of a link counts.
-#[cfg_attr(doc, doc = "[guide]: crate::guide::loops#other-runtimes")]
-/// [guide]: https://docs.rs/stomp-proto/latest/stomp_proto/guide/loops/#other-runtimes
+#[cfg_attr(doc, doc = "[guide]: crate::guide::drivers#other-runtimes")]
+/// [guide]: https://docs.rs/stomp-proto/latest/stomp_proto/guide/drivers/#other-runtimes
 pub trait Transport {
     /// Appends received bytes to `inbox`. The bytes that are already there must not be changed.
     ///

@@ -48,7 +48,9 @@ pub enum Event<T> {
     /// The client ended a subscription, which accepts no more deliveries.
     ///
     /// Its unacknowledged messages remain until the client acknowledges them, you call
-    /// [`Server::release`], or the session ends.
+    /// [`Server::release`], or the session ends. Until then they count towards `max_unacknowledged`,
+    /// and the subscription towards `max_subscriptions`. So if you never call `release`, a client that
+    /// keeps changing its subscriptions can reach either limit.
     Unsubscribe {
         /// The UNSUBSCRIBE frame, with the subscription's id.
         frame: UnsubscribeFrame,

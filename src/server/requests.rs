@@ -395,8 +395,9 @@ impl<I: Instant, T> Server<I, T> {
 
     /// Creates an `auto` subscription that the client did not request.
     ///
-    /// Use this for RabbitMQ-style temporary queues, whose replies have the queue's name as their
-    /// `subscription`. The client can unsubscribe as usual.
+    /// A RabbitMQ client that sends `reply-to:/temp-queue/NAME` expects the replies without a SUBSCRIBE.
+    /// Call this with the id `/temp-queue/NAME`, once for each name in a session, and deliver them to
+    /// that subscription. The client can unsubscribe as usual.
     ///
     /// # Errors
     ///

@@ -34,7 +34,7 @@ pub(crate) use utf8::is_utf8;
 
 /// The interface between a driver and a [`Client`](crate::Client) or a [`Server`](crate::Server).
 ///
-/// Most programs use a [ready-made driver](crate::guide::loops). To write your own, follow the
+/// Most programs use a [ready-made driver](crate::guide::drivers). To write your own, follow the
 /// [rules for drivers](Io#rules-for-drivers). Any method can be called at any time, and none panics.
 ///
 /// Both types also have these methods as inherent ones, so you only need the trait for code that is
@@ -225,7 +225,7 @@ pub(crate) mod sealed {
 ///
 /// # Rules for drivers
 ///
-/// A [hand-written driver](crate::guide::loops#writing-a-driver-by-hand) runs this loop:
+/// A [hand-written driver](crate::guide::drivers#writing-a-driver-by-hand) runs this loop:
 ///
 /// 1. **Handle one event** from [`Session::poll_event`], unless you have paused events. Without I/O
 ///    between slow events, a backlog delays ACKs and heart-beats, or fills the outbox. If you got no

@@ -4,7 +4,7 @@ use stomp_test::quick_or_full;
 
 use super::counting::{peak, retained};
 
-include!("../../examples/programs/src/guide/sensor.rs");
+include!("../../examples/guide/parts/sensor.rs");
 
 /// The peak and idle memory that the guide promises.
 const PEAK: isize = 4 << 10;

@@ -127,7 +127,7 @@ fn guide_page(document: &Path, path: &str) -> Option<PathBuf> {
     let front_page = tokio.join("README.md");
     if let Some(rest) = path.strip_prefix(PUBLISHED_GUIDE) {
         let name = rest.split('/').next().filter(|name| !name.is_empty() && *name != "index.html");
-        return Some(core_page(name.unwrap_or("introduction")));
+        return Some(core_page(name.unwrap_or("tutorial")));
     }
     if let Some(rest) = path.strip_prefix(PUBLISHED_TOKIO) {
         return Some(rest.split_terminator('/').next_back().map_or(front_page, tokio_page));
@@ -136,7 +136,7 @@ fn guide_page(document: &Path, path: &str) -> Option<PathBuf> {
         ["crate"] if is_in_tokio => Some(front_page),
         ["crate", "guide"] | ["guide"] if is_in_tokio => Some(tokio_page("guide")),
         ["crate", "guide", name] | ["guide", name] if is_in_tokio => Some(tokio_page(name)),
-        [.., "guide"] => Some(core_page("introduction")),
+        [.., "guide"] => Some(core_page("tutorial")),
         [.., "guide", name] => Some(core_page(name)),
         _ => None,
     }

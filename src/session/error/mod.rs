@@ -24,18 +24,22 @@ pub enum CloseReason {
     /// The session ended gracefully, after DISCONNECT. A client has received every receipt that it
     /// waited for. See also [`Client::is_disconnect_confirmed`](crate::Client::is_disconnect_confirmed).
     Disconnected,
-    /// DISCONNECT ended the session before all receipts had arrived (client only). The broker may have
-    /// refused those requests, which [`Client::unconfirmed`](crate::Client::unconfirmed) lists.
+    /// DISCONNECT ended the session before all receipts had arrived (client only). The broker may
+    /// have refused those requests, which [`Client::unconfirmed`](crate::Client::unconfirmed)
+    /// lists. [Wait for receipts](crate::guide::client#disconnecting) before you disconnect.
     Unconfirmed,
-    /// The peer closed the connection between two frames, without DISCONNECT.
+    /// The peer closed the connection between two frames, without DISCONNECT. It may be restarting,
+    /// so wait before you reconnect.
     Eof,
-    /// The transport failed.
+    /// The transport failed. The driver's `error()` has the cause. Wait before you reconnect.
     Lost,
     /// The handshake or the disconnect exceeded its timeout in [`Limits`](crate::Limits), or a
-    /// client read nothing for [`write_timeout`](crate::ServerConfig::write_timeout).
+    /// client read nothing for [`write_timeout`](crate::ServerConfig::write_timeout). Check the
+    /// port and the peer's load.
     TimedOut,
     /// The heart-beat timeout expired: the peer sent nothing within the agreed interval and its
-    /// [tolerance](crate::HeartBeatTiming).
+    /// [tolerance](crate::HeartBeatTiming). Reconnect, with a longer interval if the peer is only
+    /// busy.
     #[doc(alias("heartbeat", "HeartBeatTimeout"))]
     PeerSilent,
     /// The peer's input was invalid, or ended inside a frame.
@@ -45,8 +49,8 @@ pub enum CloseReason {
     Error {
         /// The ERROR frame as received.
         frame: Box<Frame>,
-        /// The pending request that the ERROR's `receipt-id` identified, if any. A refused request can
-        /// go unnamed, so limit how often you resend one.
+        /// The pending request that the ERROR's `receipt-id` identified, if any. Do not repeat it.
+        /// A refused request can go unnamed, so limit how often you resend one.
         receipt: Option<ReceiptId>,
         /// The subscription that the broker refused after a reconnect, if any. The next session tries
         /// again, unless you call [`unsubscribe`](crate::Client::unsubscribe) right after
@@ -60,7 +64,8 @@ pub enum CloseReason {
         /// only if the broker is known to confirm SUBSCRIBE and has confirmed no later frame.
         resubscription: Option<SubscriptionHandle>,
     },
-    /// The application called [`Server::fail`](crate::Server::fail) (server only).
+    /// The application called [`Server::fail`](crate::Server::fail) (server only). Keep driving the
+    /// session, to write the ERROR.
     Failed {
         /// The `message` header of the ERROR that was sent.
         message: SharedStr,
@@ -109,12 +114,22 @@ fn explanation(error: &Frame) -> Cow<'_, str> {
 }
 
 /// Invalid or truncated input from the peer. It always ends the session.
+///
+/// Reconnecting seldom helps. If you cannot fix the peer, a [`Dialect`](crate::server::Dialect) or
+/// [`Leniency`](crate::client::Leniency) may accept its deviation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProtocolError {
     /// The input is not a valid STOMP frame.
+    ///
+    /// After `Truncated`, the peer has probably stopped in the middle of a frame, so reconnect. For
+    /// a body of only line endings, see
+    /// [`Dialect::blank_body`](crate::server::Dialect::blank_body). Otherwise raise the limit that
+    /// the error names, or fix the sender, whose `content-length` may count characters instead of
+    /// bytes.
     Decode(DecodeError),
-    /// The peer speaks a protocol other than STOMP.
+    /// The peer speaks a protocol other than STOMP. Check the port and the transport.
+    /// `rejected_bytes` returns the first bytes.
     Foreign(ForeignProtocol),
     /// The peer sent a command that is not valid for its role or the session's state.
     UnexpectedFrame(Command),
@@ -125,7 +140,7 @@ pub enum ProtocolError {
     /// The client sent a command that only servers may send.
     ServerCommand(Command),
     /// The client used a feature that the negotiated version lacks, and the
-    /// [`Dialect`](crate::server::Dialect) does not allow it.
+    /// [`Dialect`](crate::server::Dialect) does not allow it. Use `Dialect::LENIENT`.
     NotInVersion {
         /// The name of the feature, such as `NACK`.
         what: &'static str,
@@ -135,6 +150,12 @@ pub enum ProtocolError {
         version: Version,
     },
     /// A frame lacks a required header.
+    ///
+    /// For MESSAGE without `ack`, see
+    /// [`ClientConfig::accept_missing_ack`](crate::ClientConfig::accept_missing_ack). For SUBSCRIBE
+    /// without `id` on 1.2, see
+    /// [`Dialect::missing_subscription_id`](crate::server::Dialect::missing_subscription_id). With
+    /// that setting, an UNSUBSCRIBE without `id` must name the destination of such a subscription.
     MissingHeader {
         /// The command of the offending frame.
         command: Command,
@@ -153,7 +174,7 @@ pub enum ProtocolError {
     /// A CONNECT, STOMP or CONNECTED frame has a body on 1.1 or 1.2. A client accepts one by
     /// default: see [`Connected::body`](crate::client::Connected::body).
     UnexpectedBody(Command),
-    /// The client offered no version that the server supports.
+    /// The client offered no version that the server supports. Widen `versions` at one end.
     NoCommonVersion {
         /// The versions that the client offered, excluding unknown ones.
         offered: VersionSet,
@@ -163,9 +184,11 @@ pub enum ProtocolError {
         /// [accept a mismatch](crate::server::Dialect::subprotocol_mismatch).
         subprotocol: Option<Version>,
     },
-    /// The broker chose a version that was not offered.
+    /// The broker chose a version that was not offered. Offer it, or set
+    /// [`ClientConfig::version_mismatch`](crate::ClientConfig::version_mismatch).
     VersionNotOffered(SharedStr),
-    /// The version in CONNECTED differs from the WebSocket subprotocol.
+    /// The version in CONNECTED differs from the WebSocket subprotocol. See
+    /// [`ClientConfig::version_mismatch`](crate::ClientConfig::version_mismatch).
     SubprotocolMismatch {
         /// The version that the WebSocket handshake selected.
         subprotocol: Version,
@@ -178,16 +201,21 @@ pub enum ProtocolError {
     UnknownSubscription,
     /// BEGIN reused the id of an open transaction.
     DuplicateTransaction,
-    /// A frame referred to a transaction that is not open.
+    /// A frame referred to a transaction that is not open. It may be from an earlier connection.
     UnknownTransaction,
     /// ACK or NACK referred to a message that this session never delivered, that is already
     /// acknowledged, or that was sent in `auto` mode and so needs no acknowledgement.
     UnknownDelivery,
     /// A 1.2 ACK or NACK used the message's `message-id` instead of its `ack` header.
+    ///
+    /// `Dialect::LENIENT` accepts that, unless two deliveries share the `message-id`.
     AckByMessageId(Command),
     /// A 1.1 ACK or NACK referred to an unacknowledged message of a different subscription.
+    ///
+    /// `Dialect::LENIENT` accepts that, unless two deliveries share the `message-id`.
     WrongSubscription(Command),
-    /// The peer exceeded one of the session's [`Limits`](crate::Limits).
+    /// The peer exceeded one of the session's [`Limits`](crate::Limits). Look for a leak in the
+    /// peer, or raise the limit.
     LimitExceeded(LimitExceeded),
 }
 

@@ -10,6 +10,9 @@ use crate::frame::{Command, SharedStr, name};
 #[non_exhaustive]
 pub enum UsageError {
     /// The negotiated STOMP version cannot represent the frame.
+    ///
+    /// Usually a header has a line ending. On 1.0, put that value into the body. Trim a passcode
+    /// that you have read from a file.
     Encode(EncodeError),
     /// The caller added a header that is
     /// [reserved for the session](crate::client::SendRequest#headers-that-a-request-owns).
@@ -24,14 +27,21 @@ pub enum UsageError {
     #[doc(alias = "reserved")]
     OwnedHeader(SharedStr),
     /// The named header has a numeric id, which could collide with one that the session generates.
+    ///
+    /// Choose a name that is not a number. If the id came from `begin` or `subscribe`, pass the
+    /// transaction or handle to a request builder instead, because the broker knows no other name
+    /// for it.
     ReservedNumber(&'static str),
     /// The request's destination is missing or empty.
     MissingDestination,
-    /// The client configuration offers 1.1 or later but has no host.
+    /// The client configuration offers 1.1 or later but has no host. Set one, or offer only 1.0.
     MissingHost,
-    /// The client configuration leaves no STOMP version to offer.
+    /// The client configuration leaves no STOMP version to offer. Include that of the subprotocol.
     NoVersion,
     /// A token, handle or id belongs to another session, which may have been dropped.
+    ///
+    /// Drop a stale token, because its message can no longer be acknowledged. For a transaction,
+    /// see [`Client::commit`](crate::Client::commit).
     ///
     /// Clients and servers are numbered by a process-wide atomic counter. On targets without 64-bit
     /// atomics it wraps after 2<sup>32</sup> of them. Targets without 32-bit atomic
@@ -39,7 +49,8 @@ pub enum UsageError {
     /// session may accept a dropped session's tokens and responders, so drop those together with
     /// their session.
     Stale,
-    /// An active subscription already uses this id.
+    /// An active subscription already uses this id. Let the client choose the id, and do not
+    /// subscribe again after [reconnecting](crate::guide::client#reconnecting).
     DuplicateSubscription,
     /// A subscription to a `/topic/` or `/exchange/` has `durable:true` or `persistent:true`, but neither
     /// an [`id`](crate::client::SubscribeRequest::id) nor an `x-queue-name`.
@@ -47,20 +58,25 @@ pub enum UsageError {
     /// RabbitMQ names the subscription's queue after its id. Every program generates the same ids, so
     /// two of them would share one queue, and each would miss messages.
     UnnamedDurable,
-    /// A pending request already uses this receipt id.
+    /// A pending request already uses this receipt id. Call `next_receipt` for each request.
     DuplicateReceipt,
-    /// An unacknowledged message of the same subscription already uses this `message-id`.
+    /// An unacknowledged message of the same subscription already uses this `message-id`. Let the
+    /// server generate the id.
     DuplicateMessageId,
-    /// An unacknowledged message already uses this `ack` id.
+    /// An unacknowledged message already uses this `ack` id. Let the server generate the id.
     DuplicateAckId,
-    /// The subscription has ended or, on a server, has not been confirmed yet.
+    /// The subscription has ended or, on a server, has not been confirmed yet. A server puts the
+    /// message back into its queue.
     UnknownSubscription,
     /// The negotiated version cannot represent this many of a delivery's headers, and
     /// [`unrepresentable_header`](crate::server::Dialect::unrepresentable_header) forbids omitting
-    /// them.
+    /// them. For example, 1.0 cannot represent a line ending.
     #[doc(alias = "unrepresentable")]
     HeadersNotCarried(usize),
     /// [`Client::send_frame`](crate::Client::send_frame) does not allow this command.
+    ///
+    /// Forward a MESSAGE with [`SendRequest::relay`](crate::client::SendRequest::relay). Put the
+    /// values of CONNECT into `ClientConfig`, and call `disconnect_with` for DISCONNECT.
     WrongCommand(Command),
 }
 
@@ -146,13 +162,18 @@ impl core::error::Error for UsageError {}
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestError {
-    /// The handshake is not complete, or DISCONNECT has been queued.
+    /// The handshake is not complete, or DISCONNECT has been queued. Keep the request until a
+    /// session is connected.
     NotConnected,
-    /// The session has ended, or the transport is lost.
+    /// The session has ended, or the transport is lost. Keep polling, because `Closed` reports the
+    /// cause.
     Ended,
-    /// The request would exceed a limit, such as the size of the outbox. It can succeed later.
+    /// The request would exceed a limit, such as the size of the outbox.
+    ///
+    /// Try again after the next write or event. A server [polls its events first](crate::Server::deliver).
+    /// At `max_subscriptions` waiting does not help, so unsubscribe or raise the limit.
     Full(LimitExceeded),
-    /// The request is invalid.
+    /// The request is invalid. Fix the program.
     Usage(UsageError),
 }
 
@@ -166,8 +187,7 @@ pub struct Refused<T, E = RequestError> {
 }
 
 impl RequestError {
-    /// Returns `true` for [`Full`](Self::Full), which a write or the peer's reply can resolve.
-    /// At [`max_subscriptions`](crate::Limits::max_subscriptions), you have to unsubscribe instead.
+    /// Returns `true` for [`Full`](Self::Full), which can succeed later.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::Full(_))

@@ -5,7 +5,7 @@ use stomp_proto::{ClientConfig, CloseReason, Io};
 
 use super::endings::{CONNECTED, ENDINGS, config, receipt, run_to_end, written};
 
-include!("../../../examples/programs/src/guide/finish.rs");
+include!("../../../examples/guide/parts/finish.rs");
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

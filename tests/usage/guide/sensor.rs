@@ -5,7 +5,7 @@ use alloc::collections::VecDeque;
 use stomp_proto::ProtocolError;
 use stomp_proto::codec::{DecodeError, DecodeErrorKind};
 
-include!("../../../examples/programs/src/guide/sensor.rs");
+include!("../../../examples/guide/parts/sensor.rs");
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:30000,30000\n\n\0";
 

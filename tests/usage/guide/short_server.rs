@@ -1,6 +1,6 @@
 //! The guide's short server keeps the last requests of a client that is leaving.
 
-include!("../../../examples/programs/src/guide/short_server.rs");
+include!("../../../examples/guide/parts/short_server.rs");
 
 #[test]
 fn request_after_a_refused_delivery_still_arrives() {

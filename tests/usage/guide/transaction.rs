@@ -5,7 +5,7 @@ use stomp_proto::{ClientConfig, LimitKind, Limits};
 
 use super::endings::{CONNECTED, ENDINGS, config, receipt, run_to_end, written};
 
-include!("../../../examples/programs/src/guide/transaction.rs");
+include!("../../../examples/guide/parts/transaction.rs");
 
 const NOW: Duration = Duration::ZERO;
 const ACK: &str = "ACK\nid:a\n\n\0";

@@ -8,7 +8,7 @@ use stomp_proto::codec::{DecodeError, DecodeErrorKind};
 use stomp_proto::server::{self, ConnectResponse, Delivery, SubscriptionId};
 use stomp_proto::{HeartBeat, ProtocolError, Server, ServerConfig};
 
-include!("../../../examples/programs/src/guide/worker.rs");
+include!("../../../examples/guide/parts/worker.rs");
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
 const ORDER: &str =

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
 #[expect(dead_code, reason = "the tests in `client` run its `main`")]
-#[path = "../../src/bin/by_hand.rs"]
+#[path = "../../../guide/by_hand.rs"]
 mod program;
 
 const REQUESTS: &[u8] = b"CONNECT\naccept-version:1.2\nhost:/\n\n\0\

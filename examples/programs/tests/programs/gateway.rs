@@ -15,7 +15,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 #[expect(dead_code, reason = "the tests replace `main`")]
-#[path = "../../src/bin/gateway.rs"]
+#[path = "../../../guide/gateway.rs"]
 mod program;
 
 /// With 10 kB each, the messages exceed what the gateway buffers for a peer that is reading.

@@ -25,7 +25,7 @@ pub(crate) mod worker {
     use std::io::{Read, Write};
     use std::net::TcpStream;
 
-    include!("../../src/guide/worker.rs");
+    include!("../../../guide/parts/worker.rs");
 
     /// Runs the worker until it has disconnected. Its queues and its prefetch on RabbitMQ are
     /// replaced. Returns the most orders that it held at one time.

@@ -1,6 +1,6 @@
 //! One whole session of the guide's sensor, with a scripted broker.
 
-include!("../../../../examples/programs/src/guide/sensor.rs");
+include!("../../../../examples/guide/parts/sensor.rs");
 
 use alloc::format;
 use core::hint::black_box;

@@ -14,7 +14,7 @@ use super::peers::{Connection, Output, SUBSCRIBE, broker, number_in};
 use super::{Outcome, Row};
 
 #[expect(dead_code, reason = "the test replaces `main`")]
-#[path = "../../../src/bin/chat.rs"]
+#[path = "../../../../guide/chat.rs"]
 mod chat;
 
 /// Longer than any timeout of the programs.

@@ -8,7 +8,7 @@ use stomp_proto::{ClientConfig, CloseReason};
 use super::connection::{Connection, config};
 use crate::broker::{Broker, Kind, on_every_broker};
 
-include!("../../../src/guide/finish.rs");
+include!("../../../../guide/parts/finish.rs");
 
 const MESSAGES: usize = 100;
 /// The body of the message that meets the fault.

@@ -1,4 +1,4 @@
-//! Runs the clients of `src/guide` on real brokers, and counts what each broker holds afterwards.
+//! Runs the clients of `examples/guide/parts` on real brokers, and counts what each broker holds afterwards.
 
 mod connection;
 mod finish;

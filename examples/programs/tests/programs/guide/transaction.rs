@@ -7,7 +7,7 @@ use stomp_proto::client::{AckMode, SubscribeRequest, SubscriptionHandle};
 use super::connection::{Connection, config};
 use crate::broker::{Broker, Kind, on_every_broker};
 
-include!("../../../src/guide/transaction.rs");
+include!("../../../../guide/parts/transaction.rs");
 
 const JOBS: usize = 30;
 /// The job that meets the fault.

@@ -1,4 +1,19 @@
 //! A chat server on axum, with login and topics.
+//!
+//! Users log in with a name and a shared passcode, and post to topics from `chat.html`. Run this in
+//! the repository, and open <http://localhost:8080>:
+//!
+//! ```sh
+//! npm install --no-save @stomp/stompjs
+//! CHAT_PASSCODE=hush cargo run -p stomp-programs --bin chat
+//! ```
+//!
+//! Posts reach each connection through one broadcast channel, which never waits, so a slow user
+//! delays nobody else. A user who would miss a post gets an ERROR instead. A burst can do that even
+//! to a fast user, if it arrives before their task runs.
+//!
+//! Needs stomp-tokio, axum 0.8 with the feature `ws`, and tokio with the features `macros`, `net`,
+//! `rt-multi-thread` and `sync`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -41,7 +56,7 @@ pub(crate) fn app(passcode: String) -> Router {
     let stompjs = std::fs::read("node_modules/@stomp/stompjs/bundles/stomp.umd.js");
     let stompjs = stompjs.map_err(|_| StatusCode::NOT_FOUND);
     Router::new()
-        .route("/", get(Html(include_str!("../chat.html"))))
+        .route("/", get(Html(include_str!("chat.html"))))
         .route("/stomp.js", get(([(CONTENT_TYPE, "text/javascript")], stompjs)))
         .route("/ws", get(upgrade))
         .with_state(Chat { passcode, posts: broadcast::Sender::new(1024) })

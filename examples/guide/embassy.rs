@@ -1,4 +1,12 @@
 //! An async client without `std`, over `embedded-io-async`.
+//!
+//! Needs embassy-futures 0.1, embassy-time 0.5 and embedded-io-async 0.7. Only `main` uses `std`,
+//! tokio and embedded-io-adapters, so that the program runs on your computer. On a board, call
+//! `report` from a task with the two halves of embassy-net's `TcpSocket::split`, and close the
+//! socket afterwards.
+//!
+//! One reading is in flight at a time, so the outbox never fills. Input comes first, which suits a
+//! sender. If you subscribe, set a prefetch, so that input cannot keep output waiting.
 
 #![no_std]
 

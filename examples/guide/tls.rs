@@ -1,4 +1,7 @@
 //! A blocking client over rustls.
+//!
+//! Needs rustls 0.23 with the features `ring`, `std` and `tls12`. With its default features, call
+//! `aws_lc_rs::default_provider()` instead, and remove the `expect` attribute.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};

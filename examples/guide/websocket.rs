@@ -1,4 +1,7 @@
 //! A client over WebSocket, with `tokio-tungstenite`.
+//!
+//! Needs stomp-tokio with the feature `websocket`, tokio-tungstenite 0.30, and tokio with the
+//! features `macros`, `net`, `rt-multi-thread` and `time`.
 
 use std::error::Error;
 use std::time::Duration;

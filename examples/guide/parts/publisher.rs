@@ -1,4 +1,12 @@
-//! A blocking publisher, explained by the guide page "Inside your own library".
+//! A blocking publisher whose API shows no type of stomp-proto.
+//!
+//! It does not subscribe or reconnect, and requests no heart-beats, because its driver runs only
+//! during calls.
+//!
+//! After any error, drop the publisher and open another. Otherwise a later error can belong to an
+//! earlier message, and `close` can wait a minute for a broker that does not answer. The failed
+//! message may still be stored, even after those of the new publisher, so resending can duplicate
+//! it.
 
 use std::io::{self, ErrorKind};
 use std::net::TcpStream;

@@ -1,4 +1,51 @@
 //! A gateway that relays each client to a broker, with back-pressure in both directions.
+//!
+//! It relays SEND, SUBSCRIBE, UNSUBSCRIBE, ACK and DISCONNECT, and refuses other requests and the
+//! cumulative `client` mode. The broker checks the credentials.
+//!
+//! Needs stomp-tokio, and tokio with the features `macros`, `net`, `rt-multi-thread` and `time`.
+//!
+//! # What a client can rely on
+//!
+//! * SEND, UNSUBSCRIBE, ACK and DISCONNECT are confirmed only after the broker has confirmed them.
+//!   A repeated ACK or UNSUBSCRIBE is confirmed at once. So is SUBSCRIBE, whose refusal follows as
+//!   an ERROR.
+//! * The frames of a transaction get their receipts, but never reach the broker, and COMMIT is
+//!   refused.
+//! * A confirmed DISCONNECT follows every receipt that the client asked for. If one is missing, the
+//!   client gets an ERROR instead. With an `auto` subscription DISCONNECT is relayed at once, so
+//!   such a client should wait for its receipts first.
+//! * Messages that are in flight at UNSUBSCRIBE are dropped. In `auto` mode they are lost, and
+//!   otherwise their queue takes them back. A later ACK is relayed, but may get no answer. An ended
+//!   subscription counts towards the limit until its messages are acknowledged.
+//! * A durable subscription needs an `x-queue-name`, and UNSUBSCRIBE cannot delete its queue,
+//!   because the gateway replaces subscription ids with numbers.
+//! * If the client closes its sending direction or falls silent, its remaining requests are still
+//!   relayed. If its connection fails, unconfirmed ones may be lost.
+//!
+//! # Back-pressure
+//!
+//! A side that reads slowly slows the other down. The gateway pauses the events of the faster side,
+//! and keeps polling both drivers. A driver that is not polled writes nothing, so two full sides
+//! would wait for each other for ever.
+//!
+//! Up to 1 MiB of messages wait for a client that stops reading, or 16 MiB while it has a receipt
+//! pending. The write timeout then closes it. Requests wait at 65,536 pending receipts, and
+//! messages at 65,536 unacknowledged ones. If the client then waits for a receipt too, it gets an
+//! ERROR, so subscribe with a prefetch.
+//!
+//! # Outages and refusals
+//!
+//! A sender repeats a message after an outage, but not after a refusal, so the gateway must not
+//! turn one into the other:
+//!
+//! * If the broker is down, the client gets the ERROR `broker is unavailable` in place of
+//!   CONNECTED.
+//! * A broker's ERROR is relayed with its `message`, body, `outcome` and `receipt-id`.
+//! * If the broker's connection closes or breaks, the client gets the receipts that have arrived,
+//!   and no ERROR, because a close can also be a refusal.
+//! * If the gateway refuses a request, its ERROR has the reason. Any other failure gives an ERROR
+//!   with `outcome:unknown`, which lets stomp-tokio resend.
 
 use std::collections::{HashMap, HashSet};
 use std::error::Error;
@@ -185,7 +232,9 @@ async fn relay(
                 Activity::Work(message) => routes.deliver(client.session(), &message)?,
                 // After an orderly close, the remaining requests are still relayed.
                 Activity::Ending(CloseReason::Eof) => {}
-                // They may include DISCONNECT, after which a client is silent. Restart the timeout.
+                // They may include DISCONNECT, after which a client is silent. Restart the timeout,
+                // or we take no messages, and the broker may read no requests until we do. Only the
+                // write timeout then detects a frozen client.
                 Activity::Ending(CloseReason::PeerSilent) => client.session().handle_partial_input(),
                 Activity::Ending(reason) => return Err(format!("client: {reason}").into()),
             },

@@ -1,4 +1,6 @@
 //! Publishes a message with the example publisher.
+//!
+//! Replace `stomp_programs` with the name of the crate that contains `parts/publisher.rs`.
 
 use std::net::TcpStream;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! A client with a hand-written driver.
+//!
+//! It follows all the rules for drivers, except the one to set `TCP_NOTSENT_LOWAT`. Needs tokio
+//! with the features `io-util`, `macros`, `net`, `rt-multi-thread` and `time`.
 
 use std::error::Error;
 use std::future::poll_fn;

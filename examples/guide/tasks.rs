@@ -1,4 +1,7 @@
 //! A client on tokio that sends the requests of another task.
+//!
+//! Needs stomp-tokio, and tokio with the features `macros`, `net`, `rt-multi-thread`, `sync` and
+//! `time`.
 
 use std::time::Duration;
 

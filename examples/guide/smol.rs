@@ -1,4 +1,6 @@
 //! A client on smol.
+//!
+//! Needs smol 2.
 
 use std::future::poll_fn;
 use std::io;

@@ -1,4 +1,6 @@
 //! A server on tokio, over TCP.
+//!
+//! Needs stomp-tokio, and tokio with the features `macros`, `net`, `rt-multi-thread` and `time`.
 
 use std::time::Duration;
 
