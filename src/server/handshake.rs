@@ -119,7 +119,12 @@ impl<I: Instant, T> Server<I, T> {
         }
         let version = handshake.version;
         let theirs = handshake.heart_beat.unwrap_or(HeartBeat::NONE);
-        let ours = response.heart_beat.unwrap_or(DEFAULT_HEART_BEAT.negotiate(theirs));
+        let ours = match response.heart_beat {
+            Some(chosen) => chosen,
+            // 1.0 has no heart-beats. Clients such as stomp.js offer them there, but send none.
+            None if version == Version::V1_0 => HeartBeat::NONE,
+            None => DEFAULT_HEART_BEAT.negotiate(theirs),
+        };
         let head = |out: &mut BytesMut| -> Result<(), EncodeError> {
             let mut head = HeadWriter::new(out, Command::Connected, version);
             head.raw_header(name::VERSION, version.as_str().as_bytes());

@@ -25,6 +25,16 @@ fn default_response_agrees_to_the_offer_at_10_s_or_slower() {
     }
 }
 
+/// stomp.js offers heart-beats on 1.0 too, but sends none.
+#[test]
+fn default_response_declines_heart_beats_on_1_0() {
+    let mut broker =
+        ServerEnd::awaiting_accept(ServerConfig::new(), V1_0, "heart-beat:10000,10000\n");
+    broker.accept(&ConnectResponse::new("s"));
+    assert_eq!(broker.written(), ["CONNECTED\nversion:1.0\nsession:s\nheart-beat:0,0\n\n\0"]);
+    assert_eq!(broker.deadline(), None);
+}
+
 #[test]
 fn vanished_client_returns_its_message_unless_heart_beats_were_declined() {
     for (response, expected) in [
