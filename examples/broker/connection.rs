@@ -14,6 +14,10 @@ use stomp_proto::{CloseReason, Server, ServerConfig};
 
 use super::queues::{Message, Queues};
 
+/// The prefetch without a valid `prefetch-count`. With no limit, one worker would take the whole
+/// backlog, and time out if it stopped reading during a long job.
+const DEFAULT_PREFETCH: usize = 10;
+
 pub(crate) struct Connection<'a> {
     /// The value of each delivery is the message itself, so that it can be requeued.
     driver: Driver<Server<Instant, Message>>,
@@ -141,9 +145,9 @@ impl<'a> Connection<'a> {
 
 impl Subscription {
     fn new(frame: &SubscribeFrame) -> Self {
-        // A value of 0, or one that is not a number, sets no limit.
         let prefetch = match frame.header("prefetch-count").and_then(|value| value.parse().ok()) {
-            None | Some(0) => usize::MAX,
+            None => DEFAULT_PREFETCH,
+            Some(0) => usize::MAX,
             Some(count) => count,
         };
         let queue = frame.destination().into_owned();

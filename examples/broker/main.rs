@@ -56,8 +56,8 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 pub(crate) fn serve(socket: TcpStream, queues: &Queues, passcode: Option<&str>) -> io::Result<()> {
     set_keepalive(&socket)?;
-    // The timeout closes a client that does not read.
-    let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
+    // The timeout closes a client that does not read. A worker may not read during a job.
+    let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(300));
     let mut connection = Connection::new(socket, config, queues, passcode)?;
     while connection.step() {}
     Ok(())

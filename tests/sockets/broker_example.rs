@@ -168,15 +168,18 @@ fn prefetch_lets_in_as_many_messages_as_are_settled() {
 }
 
 #[test]
-fn auto_mode_or_an_invalid_prefetch_sets_no_limit() {
-    for (mode, prefetch) in [("auto", "1"), ("client", "0"), ("client", "-1"), ("client", "")] {
+fn prefetch_defaults_to_10_and_neither_0_nor_auto_mode_sets_a_limit() {
+    for (mode, prefetch, delivered) in
+        [("auto", "1", 12), ("client", "0", 12), ("client", "-1", 10), ("client", "", 10)]
+    {
         let broker = Broker::default();
-        broker.fill(5);
+        broker.fill(12);
         let mut worker = broker.connect();
         worker.subscribe(mode, prefetch);
-        for number in 0..5 {
+        for number in 0..delivered {
             worker.job(number);
         }
+        worker.assert_idle();
     }
 }
 
