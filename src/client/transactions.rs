@@ -92,7 +92,7 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues an ABORT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
-    /// receipt. See [the guide](crate::guide#transactions) for an example.
+    /// receipt.
     ///
     /// # Errors
     ///
