@@ -112,6 +112,7 @@ type Classifier = Arc<dyn Fn(&Frame) -> Option<ErrorClass> + Send + Sync>;
 
 /// What the client knows about its server, from the configuration and from the server's frames.
 #[derive(Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is learned independently")]
 pub(crate) struct Peer {
     configured: Option<&'static Quirks>,
     /// `None` until a CONNECTED has arrived, so an ERROR is then the response to CONNECT.
