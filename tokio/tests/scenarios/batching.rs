@@ -99,6 +99,24 @@ async fn bursts_share_writes_and_their_tail_needs_no_flush() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn default_mode_writes_a_single_ack_at_once_and_many_together() {
+    for (prefetch, expected) in [(1, 999..1000), (1000, 1..60)] {
+        let (client, writes) = recorded(1000).await;
+        let mut jobs = client.subscribe("/queue/jobs").prefetch(prefetch).await.unwrap();
+        writes.take();
+        let start = tokio::time::Instant::now();
+        for _ in 0..1000 {
+            jobs.next().await.unwrap();
+        }
+        assert_eq!(start.elapsed(), Duration::ZERO, "an ACK waited for a timer");
+        run_until_idle().await;
+        let writes = writes.take();
+        assert_eq!(writes.concat().matches("ACK\n").count(), 999);
+        assert!(expected.contains(&writes.len()), "{prefetch}: {} writes", writes.len());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn ack_outside_a_burst_is_written_before_it_returns() {
     let (client, writes) = recorded(300).await;
     let mut jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).await.unwrap();

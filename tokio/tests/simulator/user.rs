@@ -34,6 +34,7 @@ enum Mode {
     Individual,
     Cumulative,
     OnTake,
+    Default,
 }
 
 /// What the results of a user's calls claim about the broker.
@@ -197,9 +198,10 @@ impl User {
     async fn subscribe(&mut self, client: &Client) {
         let destination = self.destination();
         let subscribe = client.subscribe(destination);
-        let (subscribe, mode) = match self.rng.u8(..4) {
+        let (subscribe, mode) = match self.rng.u8(..5) {
             0 => (subscribe.ack_mode(AckMode::Client), Mode::Cumulative),
             1 => (subscribe.ack_on_take(), Mode::OnTake),
+            2 => (subscribe, Mode::Default),
             _ => (subscribe.ack_mode(AckMode::ClientIndividual), Mode::Individual),
         };
         let subscribe = subscribe.capacity(1 << self.rng.u8(..12));
@@ -263,7 +265,9 @@ impl User {
                 1 => drop(self.call(message.nack()).await),
                 _ => {
                     self.reports.acknowledged.insert(text(message.body()));
-                    if self.call(message.ack()).await == Some(Ok(())) && self.is_healthy {
+                    // In the default mode, `ack` also returns `Ok` if it comes too late.
+                    let is_certain = self.is_healthy && mode != Mode::Default;
+                    if self.call(message.ack()).await == Some(Ok(())) && is_certain {
                         self.reports.consumed.insert(text(message.body()));
                     }
                 }
