@@ -329,9 +329,10 @@ impl Client {
     /// DISCONNECT. Afterwards, [`State::is_disconnect_confirmed`] reports whether the broker confirmed
     /// it. If the session failed instead, [`State::last_error`] has the reason.
     pub async fn disconnect(&self) {
-        for ticket in self.shared.hands.take_finished(TaskId::current().await) {
-            self.shared.ack_in_background(ticket);
-        }
+        let finished = self.shared.hands.take_finished(TaskId::current().await);
+        // DISCONNECT waits for the receipts whose channels are still open.
+        let _receipts: Vec<_> =
+            finished.into_iter().map(|last| self.shared.ack_last(last)).collect();
         self.shared.signals.set_leaving();
         self.shared.instruct(Instruction::Disconnect);
         self.shared.instructions.closed().await;

@@ -409,8 +409,11 @@ impl Subscription {
     /// # Errors
     ///
     /// See [`Subscription::unsubscribe`]. After an error the broker may not have seen the headers.
-    pub async fn unsubscribe_with(mut self, headers: &[(&str, &str)]) -> Result<(), Error> {
-        self.ack_previous();
+    pub async fn unsubscribe_with(self, headers: &[(&str, &str)]) -> Result<(), Error> {
+        let last = self.hand.as_ref().and_then(Hand::take);
+        if let Some(receipt) = last.and_then(|ticket| self.claim.shared.ack_last(ticket)) {
+            receipt.await.map_err(|_| Error::Closed)??;
+        }
         let operation =
             Operation::Unsubscribe { subscription: self.claim.key, headers: owned(headers) };
         self.claim.shared.call(operation).await

@@ -14,6 +14,7 @@ use super::signals::Signals;
 use super::unacked::{Ticket, TicketStatus};
 use crate::error::CallError;
 use crate::events::{ConnectionEvent, State};
+use crate::profile::Profile;
 
 type AnswerReceiver = oneshot::Receiver<Result<(), CallError>>;
 
@@ -98,6 +99,23 @@ impl Shared {
         let operation = Operation::Settle(Settlement::ack(ticket));
         self.signals.request_write(Instant::now());
         self.instruct(Instruction::Call(Call::internal(self.next_key(), operation)));
+    }
+
+    /// Acknowledges the last message before UNSUBSCRIBE or DISCONNECT. Spring's relay can let those
+    /// overtake the ACK, so there it asks the broker for a receipt, and returns the channel for that.
+    pub(crate) fn ack_last(&self, ticket: Arc<Ticket>) -> Option<AnswerReceiver> {
+        let is_relayed = {
+            let state = self.state.borrow();
+            state.profile == Profile::Spring && state.connected_header("server").is_some()
+        };
+        if !is_relayed || ticket.status(None) != TicketStatus::Unsettled {
+            self.ack_in_background(ticket);
+            return None;
+        }
+        let ack = Settlement { has_receipt: true, ..Settlement::ack(ticket) };
+        let (call, answer) = self.prepare(self.next_key(), Operation::Settle(ack));
+        self.instruct(Instruction::Call(call));
+        Some(answer)
     }
 
     /// Submits an operation to the connection task and waits for its result.

@@ -174,6 +174,32 @@ async fn only_a_deliberate_end_acknowledges_the_job_in_hand() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn last_ack_through_a_relay_is_confirmed_before_another_frame_can_overtake_it() {
+    for (server, is_relayed) in [(RABBITMQ, true), ("", false)] {
+        for command in ["UNSUBSCRIBE", "DISCONNECT"] {
+            let config = config().profile(Profile::Spring);
+            let (client, _peer, mut connection) = start_as(config, server).await;
+            let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
+            connection.deliver("1", "a").await;
+            jobs.next().await.unwrap();
+            tokio::spawn(async move {
+                match command {
+                    "UNSUBSCRIBE" => jobs.unsubscribe().await.unwrap(),
+                    _ => client.disconnect().await,
+                }
+            });
+            let ack = connection.frame().await;
+            assert_eq!(header(&ack, "receipt").is_some(), is_relayed, "{ack}");
+            if let Some(receipt) = header(&ack, "receipt") {
+                assert_eq!(connection.frame().await, "");
+                connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
+            }
+            assert!(connection.frame().await.starts_with(command));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn disconnect_leaves_a_job_that_another_task_still_handles() {
     for (is_finished, left) in [(false, 3), (true, 2)] {
         let (broker, client, mut jobs) = worker(3).await;

@@ -165,7 +165,7 @@ async fn pong_is_no_heart_beat() {
 #[tokio::test(start_paused = true)]
 async fn unanswered_pings_end_the_session_only_if_heart_beats_were_requested() {
     let (tolerant, _silent) = start(plain(), "").await;
-    let (client, _silent) = start(with_heart_beats(), "").await;
+    let (client, _silent) = start(with_heart_beats().profile(Profile::Spring), "").await;
     for _ in 0..30 {
         client.send("/a").await.unwrap();
         sleep(secs(1)).await;

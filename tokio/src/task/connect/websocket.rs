@@ -64,7 +64,8 @@ impl MonitoredWebSocket {
         let stream =
             WebSocketStream::from_partially_read(socket, unread, Role::Client, Some(limits)).await;
         let interval = Duration::from_millis(config.websocket_heart_beat.incoming.into());
-        let timing = config.peer.heart_beat_timing();
+        // This timeout starts at a ping, so it needs no margin for a server that sends heart-beats late.
+        let timing = config.peer.timing.unwrap_or_default();
         let mut this = Self {
             inner: WebSocket::tungstenite(stream),
             max_message_len: config.websocket.max_message_len,
