@@ -13,7 +13,7 @@ use tracing::warn;
 use super::message::Message;
 use crate::error::{EndReason, Error};
 use crate::status::SubscriptionStatus;
-use crate::task::call::{Call, Instruction, Operation, SubscribeOptions, owned};
+use crate::task::call::{Call, Instruction, Operation, Settlement, SubscribeOptions, owned};
 use crate::task::in_hand::{Hand, TaskId};
 use crate::task::message_queue::{Acking, Bounds, MessageQueue, Overflow, ReceivedMessage};
 use crate::task::signals::HandOver;
@@ -445,10 +445,17 @@ impl Subscription {
     }
 
     fn ack_previous(&mut self) {
-        if let Some(ticket) = self.hand.as_ref().and_then(Hand::take) {
-            let shared = &self.claim.shared;
-            self.hand_over.after(&shared.signals, || shared.ack_in_background(ticket));
-        }
+        let Some(ticket) = self.hand.as_ref().and_then(Hand::take) else { return };
+        let shared = &self.claim.shared;
+        self.hand_over.after(&shared.signals, || {
+            if ticket.blocks_delivery() {
+                // A reader that commits only after the next message would wait forever.
+                let ack = Settlement { leaves_transaction: true, ..Settlement::ack(ticket) };
+                shared.post(Operation::Settle(ack));
+            } else {
+                shared.ack_in_background(ticket);
+            }
+        });
     }
 }
 

@@ -89,6 +89,9 @@ impl Transaction {
     /// wait for more messages than that. Artemis limits bytes instead, by default to 10 KiB, and a
     /// subscription that waits in vain there [ends](crate::EndReason::WindowFull).
     ///
+    /// In the [default mode](crate::Client::subscribe#the-default-mode), asking for a message beyond the
+    /// prefetch does not wait. It acknowledges the previous one outside of the transaction.
+    ///
     /// RabbitMQ and Artemis would apply the ACK although they refuse one of the transaction's messages.
     /// So the client holds it until those are confirmed, and `commit` then waits for its receipt too.
     /// If `commit` fails or is dropped in between, the messages are published, and the job is
@@ -175,7 +178,8 @@ impl Transaction {
         headers: &[(&str, &str)],
     ) -> Result<(), Error> {
         let transaction = self.claim.key;
-        let waits_for_commit = self.holds_acks;
+        // In the default mode, `next` may have to take the ACK out of the transaction.
+        let waits_for_commit = self.holds_acks || message.has_default_mode();
         let operation = |settlement| Operation::SettleInTransaction {
             settlement,
             transaction,

@@ -93,6 +93,8 @@ pub(crate) struct Settlement {
     pub(crate) ticket: Arc<Ticket>,
     /// Whether the call waits for the broker's receipt. Never set in a transaction.
     pub(crate) has_receipt: bool,
+    /// Whether this ACK replaces one that an open transaction holds.
+    pub(crate) leaves_transaction: bool,
 }
 
 /// The contents of a SEND.
@@ -196,9 +198,15 @@ impl Operation {
 }
 
 impl Settlement {
-    /// Creates the ACK that the client sends by itself.
+    /// Creates a plain ACK.
     pub(crate) fn ack(ticket: Arc<Ticket>) -> Self {
-        Self { verdict: Verdict::Ack, headers: Vec::new(), ticket, has_receipt: false }
+        Self {
+            verdict: Verdict::Ack,
+            headers: Vec::new(),
+            ticket,
+            has_receipt: false,
+            leaves_transaction: false,
+        }
     }
 }
 

@@ -93,10 +93,13 @@ impl Shared {
 
     /// Acknowledges a message without waiting, unless it is settled or its session has ended.
     pub(crate) fn ack_in_background(&self, ticket: Arc<Ticket>) {
-        if ticket.status(None) != TicketStatus::Unsettled {
-            return;
+        if ticket.status(None) == TicketStatus::Unsettled {
+            self.post(Operation::Settle(Settlement::ack(ticket)));
         }
-        let operation = Operation::Settle(Settlement::ack(ticket));
+    }
+
+    /// Submits an operation to the connection task and ignores its result.
+    pub(crate) fn post(&self, operation: Operation) {
         self.signals.request_write(Instant::now());
         self.instruct(Instruction::Call(Call::internal(self.next_key(), operation)));
     }

@@ -146,6 +146,10 @@ impl Transactions {
                 self.force_abort(protocol, key)?;
                 self.settle(protocol, settlement)
             }
+            TicketStatus::InTransaction(key, Verdict::Ack) if settlement.leaves_transaction => {
+                let has_left = self.get(key)?.withdraw(&settlement.ticket);
+                if has_left { self.settle(protocol, settlement) } else { Ok(Queued::Nothing) }
+            }
             // Without a frame there is nothing that the broker could confirm.
             TicketStatus::Settled(_) if settlement.has_receipt => Err(CallError::Stale),
             TicketStatus::Settled(verdict) if verdict == settlement.verdict => Ok(Queued::Nothing),
@@ -387,6 +391,19 @@ impl Transactions {
 impl TransactionState {
     fn handle(&self) -> Result<&client::Transaction, CallError> {
         self.handle.as_ref().ok_or(CallError::LOST)
+    }
+
+    /// Takes a postponed acknowledgement out of the transaction, unless its commit has begun.
+    fn withdraw(&mut self, ticket: &Arc<Ticket>) -> bool {
+        let is_postponed = self.postponed.iter().any(|(_, held)| Arc::ptr_eq(&held.ticket, ticket));
+        if !is_postponed || self.is_committed() || self.early_receipt.is_some() {
+            return false;
+        }
+        self.postponed.retain(|(_, held)| !Arc::ptr_eq(&held.ticket, ticket));
+        self.acks.retain(|(other, _)| !Arc::ptr_eq(other, ticket));
+        self.in_window.retain(|(other, _)| !Arc::ptr_eq(other, ticket));
+        ticket.remove_from_transaction(false);
+        true
     }
 
     /// Returns whether COMMIT is queued.

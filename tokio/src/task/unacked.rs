@@ -226,6 +226,13 @@ impl Ticket {
         Arc::ptr_eq(&self.unacked, unacked)
     }
 
+    /// Returns whether open transactions have the message, and use up the prefetch with it.
+    pub(crate) fn blocks_delivery(&self) -> bool {
+        let table = self.unacked.lock();
+        let is_used_up = |count: u16| table.held.len() >= count.into();
+        table.held.contains_key(&self.number) && table.scope.prefetch.is_some_and(is_used_up)
+    }
+
     pub(crate) fn destination(&self) -> &str {
         &self.unacked.destination
     }

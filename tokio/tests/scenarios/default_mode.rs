@@ -223,6 +223,25 @@ async fn holding_messages_does_not_stall_the_reader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn transaction_keeps_the_acks_that_fit_into_the_prefetch_and_stalls_no_reader() {
+    // The transaction always keeps the last job, because no further one is requested.
+    for (prefetch, commits, left) in [(1, true, 0), (1, false, 1), (4, false, 4), (10, false, 10)] {
+        let broker = Broker::strict();
+        (0..10).for_each(|_| broker.put(QUEUE, "job"));
+        let client = broker.config().connect().await.unwrap();
+        let mut jobs = client.subscribe(QUEUE).prefetch(prefetch).await.unwrap();
+        let transaction = client.begin().await.unwrap();
+        for _ in 0..10 {
+            transaction.ack(&within_a_second(jobs.next()).await.unwrap()).await.unwrap();
+        }
+        if commits {
+            transaction.commit().await.unwrap();
+        }
+        assert_eq!(left_after_disconnect(&broker, &client).await, left, "{prefetch}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn job_of_a_lost_session_comes_back_and_its_ack_succeeds() {
     let (broker, client, mut jobs) = worker(2).await;
     let job = jobs.next().await.unwrap();
