@@ -98,6 +98,7 @@ pub(crate) struct Settlement {
 }
 
 /// The contents of a SEND.
+#[expect(clippy::struct_excessive_bools, reason = "each is set independently")]
 pub(crate) struct OutgoingMessage {
     pub(crate) destination: String,
     pub(crate) headers: OwnedHeaders,
