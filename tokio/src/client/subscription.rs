@@ -129,7 +129,7 @@ impl<'a> Subscribe<'a> {
     ///
     /// | mode | default |
     /// |---|---|
-    /// | [not chosen](crate::Client::subscribe#the-default-mode) | 1; on Artemis 64 for a name that may be a topic, having no slash and no `subscription-type` |
+    /// | [not chosen](crate::Client#the-default-mode) | 1; on Artemis 64 for a name that may be a topic, having no slash and no `subscription-type` |
     /// | [`ack_on_take`](Self::ack_on_take) | 16 |
     /// | `Client`, `ClientIndividual` | 1,000 on RabbitMQ and `stomp-broker`, but through Spring's relay only after another subscription has set a prefetch; otherwise the broker decides |
     ///
@@ -160,7 +160,7 @@ impl<'a> Subscribe<'a> {
     }
 
     /// Sets how messages are acknowledged, in place of the
-    /// [default mode](crate::Client::subscribe#the-default-mode).
+    /// [default mode](crate::Client#the-default-mode).
     ///
     /// In `auto` mode the broker forgets a message as it sends it, so everything in flight is lost
     /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s, and
@@ -329,7 +329,7 @@ impl Subscription {
     /// Waits for the next message. Returns `None` once the subscription has ended; see
     /// [`Subscription::end_reason`].
     ///
-    /// In the [default mode](crate::Client::subscribe#the-default-mode), its first poll acknowledges
+    /// In the [default mode](crate::Client#the-default-mode), its first poll acknowledges
     /// the previous message.
     ///
     /// This method is cancel-safe: dropping the future loses no message.
@@ -389,7 +389,7 @@ impl Subscription {
     /// lost. Those that you hold can become [stale](Message::is_stale). To finish them first, use
     /// [`drain`](Self::drain) instead.
     ///
-    /// In the [default mode](crate::Client::subscribe#the-default-mode), it first acknowledges the last
+    /// In the [default mode](crate::Client#the-default-mode), it first acknowledges the last
     /// message that you took.
     ///
     /// # Errors

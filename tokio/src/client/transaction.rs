@@ -89,7 +89,7 @@ impl Transaction {
     /// wait for more messages than that. Artemis limits bytes instead, by default to 10 KiB, and a
     /// subscription that waits in vain there [ends](crate::EndReason::WindowFull).
     ///
-    /// In the [default mode](crate::Client::subscribe#the-default-mode), asking for a message beyond the
+    /// In the [default mode](crate::Client#the-default-mode), asking for a message beyond the
     /// prefetch does not wait. It acknowledges the previous one outside of the transaction.
     ///
     /// RabbitMQ and Artemis would apply the ACK although they refuse one of the transaction's messages.
