@@ -287,5 +287,7 @@ async fn header_values_that_rabbitmq_tolerates_are_accepted() {
     first
         .request(SendRequest::new("/topic/a").header("persistent", "1").header("priority", "300"))
         .await;
-    assert_eq!(peer.message().await.headers().get("persistent"), None);
+    // The value counts as absent, so only RabbitMQ stores the message as persistent.
+    let expected = std::env::var_os("STOMP_BROKER_AMQP").map(|_| "true");
+    assert_eq!(peer.message().await.headers().get("persistent").as_deref(), expected);
 }

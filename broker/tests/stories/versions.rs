@@ -36,7 +36,7 @@ async fn clients_of_all_versions_share_a_queue() {
 async fn subscription_in_1_0_needs_no_id_and_ends_by_destination() {
     let broker = start().await;
     let subscribe = "CONNECT\n\n\0SUBSCRIBE\ndestination:/queue/a\n\n\0\
-        SEND\ndestination:/queue/a\n\n1\0";
+        SEND\ndestination:/queue/a\npersistent:false\n\n1\0";
     let unsubscribe = "UNSUBSCRIBE\ndestination:/queue/a\nreceipt:u\n\n\0\
         SUBSCRIBE\nid:7\ndestination:/queue/a\n\n\0UNSUBSCRIBE\ndestination:/queue/a\n\n\0\
         SEND\ndestination:/queue/a\nreceipt:s\n\n2\0DISCONNECT\nreceipt:d\n\n\0";
