@@ -25,18 +25,18 @@ async fn start_with_late_consume_ok() -> TestBroker {
         let (mut from_broker, mut to_broker) = listener.accept().await.unwrap().0.into_split();
         tokio::spawn(async move { copy(&mut from_broker, &mut to_server).await });
         let mut head = [0; 7];
-        let mut held = Vec::new();
+        let mut delayed = Vec::new();
         while from_server.read_exact(&mut head).await.is_ok() {
             let len = u32::from_be_bytes(head[3..].try_into().unwrap());
             let mut payload = vec![0; len as usize + 1];
             from_server.read_exact(&mut payload).await.unwrap();
             let mut frames = [&head[..], &payload].concat();
             if payload.starts_with(&CONSUME_OK) {
-                held = frames;
+                delayed = frames;
                 continue;
             }
             if head[0] == BODY_FRAME {
-                frames.append(&mut held);
+                frames.append(&mut delayed);
             }
             to_broker.write_all(&frames).await.unwrap();
         }
