@@ -361,7 +361,7 @@ async fn spring_recipe() {
 #[ignore = "needs STOMP_ARTEMIS"]
 async fn artemis_recipe() {
     assert_prints("artemis", &url("ARTEMIS"), &["order 1"]).await;
-    backlog::assert_keeps_a_backlog("artemis", &url("ARTEMIS"), "orders", "order 1").await;
+    backlog::assert_keeps_a_backlog("artemis", &url("ARTEMIS"), "/queue/orders", "order 1").await;
 }
 
 #[tokio::test]
