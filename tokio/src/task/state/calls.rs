@@ -92,7 +92,7 @@ impl ClientState {
         let unacked = Unacked::new(destination.clone(), Arc::clone(&self.signals));
         let acking = Acking::Chosen(AckMode::Auto);
         let options =
-            SubscribeOptions { destination, has_receipt, acking, ..SubscribeOptions::default() };
+            SubscribeOptions { destination, acking, has_receipt, ..SubscribeOptions::default() };
         // The message queue stays empty, because each reply goes to its request.
         let messages = MessageQueue::new(Bounds::default(), acking, None, unacked);
         self.subscriptions.add(REPLY_QUEUE, Arc::new(options), Arc::new(messages));
