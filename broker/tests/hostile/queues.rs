@@ -10,8 +10,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "destinations",
         action: "100,000 SEND, each to a different queue",
-        expected: "ERROR Limit exceeded",
-        logged: r#"session closed by the application: "Limit exceeded""#,
+        expected: "ERROR resource_error",
+        logged: r#"session closed by the application: "resource_error""#,
         ceiling_mib: 32,
         wait_secs: 0,
         min_round_trips: 0,
