@@ -12,7 +12,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         action: "100,000 SEND, each to a different queue",
         expected: "ERROR resource_error",
         logged: r#"session closed by the application: "resource_error""#,
-        ceiling_mib: 32,
+        // It creates all 16,384 queues that the broker allows.
+        ceiling_mib: 48,
         wait_secs: 0,
         min_round_trips: 0,
         run: |target| destinations(target, 100_000, ""),
