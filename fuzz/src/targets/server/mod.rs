@@ -13,7 +13,7 @@ use stomp_proto::server::{
     TransactionOperation, UnackedDelivery,
 };
 use stomp_proto::{
-    AckMode, CloseReason, Command, Frame, HeartBeat, ProtocolError, Server, Version, VersionSet,
+    AckMode, CloseReason, Command, Frame, HeartBeat, HeartBeatIntervals, ProtocolError, Server, Version, VersionSet,
 };
 use stomp_test::With;
 use stomp_test::choices::Choices;
@@ -249,6 +249,10 @@ impl Broker {
         assert_eq!(result.is_ok(), is_valid, "{login:?}");
         if let Err(refused) = result {
             self.server.fail(refused.value, &error);
+            return;
+        }
+        if login.is_empty() && frame.version() == Version::V1_0 {
+            assert_eq!(self.server.heart_beat(), HeartBeatIntervals::default());
             return;
         }
         let agreed =
