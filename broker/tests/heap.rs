@@ -23,7 +23,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
-const MANUAL: &str = include_str!("../../docs/broker.md");
+const MANUAL: &str = include_str!("../README.md");
 const LIMITS: Limits = Limits::SERVER;
 /// The values of `--max-transaction-frames` in the manual's table.
 const COLUMNS: [usize; 2] = [1024, 20_000];

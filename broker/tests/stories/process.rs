@@ -345,7 +345,8 @@ fn read_frame(stream: &mut TcpStream) -> Vec<u8> {
 
 #[test]
 fn manual_lists_every_option() {
-    let manual = include_str!("../../../docs/broker.md");
+    let manual =
+        [include_str!("../../README.md"), include_str!("../../../docs/broker-amqp.md")].concat();
     let help = spawn_broker(&["-h"]).end().stdout;
     let first_words = help.iter().filter_map(|line| line.split_whitespace().next());
     let options: Vec<_> = first_words.filter(|word| word.starts_with("--")).collect();

@@ -10,7 +10,7 @@ from harness import place
 from harness.ports import Ports
 from harness.process import ProcessError, accepts, output_of, running
 
-PAGES = ("README.md", "docs/broker.md")
+PAGES = ("README.md", "broker/README.md", "docs/broker-amqp.md")
 TIMEOUT = 60
 
 

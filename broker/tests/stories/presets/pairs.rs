@@ -9,7 +9,7 @@ use crate::markdown;
 use crate::support::{TestBroker, Wire, header, start_with_config};
 use crate::websocket_client::Socket;
 
-const MANUAL: &str = include_str!("../../../../docs/broker.md");
+const MANUAL: &str = include_str!("../../../README.md");
 
 const DIALECTS: [(&str, Dialect); 3] =
     [("lenient", Dialect::LENIENT), ("spec", Dialect::SPEC), ("kubemq", Dialect::KUBEMQ)];

@@ -13,7 +13,8 @@ use stomp_proto::server::{
     TransactionOperation, UnackedDelivery,
 };
 use stomp_proto::{
-    AckMode, CloseReason, Command, Frame, HeartBeat, HeartBeatIntervals, ProtocolError, Server, Version, VersionSet,
+    AckMode, CloseReason, Command, Frame, HeartBeat, HeartBeatIntervals, ProtocolError, Server,
+    Version, VersionSet,
 };
 use stomp_test::With;
 use stomp_test::choices::Choices;

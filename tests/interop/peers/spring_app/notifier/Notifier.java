@@ -1,4 +1,4 @@
-// A Spring Boot application that notifies its visitors through a relay, set up as docs/broker.md advises.
+// A Spring Boot application that notifies its visitors through a relay, set up as broker/README.md advises.
 //
 // Properties: `relay`, the STOMP port of the broker, and `destination`, the user destination.
 
