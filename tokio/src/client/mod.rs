@@ -196,7 +196,8 @@ impl Client {
     ///
     /// Any other, such as a topic, uses [`AckMode::Auto`](crate::AckMode::Auto). So does one with
     /// `auto-delete:true`, `exclusive:true` or `subscription-type:MULTICAST`, whose backlog ends with
-    /// the session. If the server ignores the mode, the subscription works as in `auto` mode.
+    /// the session. For `/exchange/…`, `exclusive:true` is the default. If the server ignores the mode,
+    /// the subscription works as in `auto` mode.
     pub fn subscribe(&self, destination: impl Into<String>) -> Subscribe<'_> {
         self.losses.arm_with_clones(&self.shared.signals);
         Subscribe::new(&self.shared, destination.into())

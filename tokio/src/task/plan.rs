@@ -127,9 +127,13 @@ impl Source {
         {
             durable != Some(false)
         } else if durable == Some(true) || value_of(headers, "x-queue-name").is_some() {
+            // The queue of an exchange's subscription is exclusive by default, whatever its name.
             let is_shared =
                 destination.starts_with("/topic/") || flag(headers, "exclusive") == Some(false);
-            durable == Some(true) && flag(headers, "auto-delete") == Some(false) && is_shared
+            if !is_shared {
+                return Self::Transient;
+            }
+            durable == Some(true) && flag(headers, "auto-delete") == Some(false)
         } else {
             return Self::Transient;
         };
