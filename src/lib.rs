@@ -66,7 +66,7 @@
 //!
 //! The guide also covers [clients](guide::client), [servers](guide::server), and
 //! [drivers and embedding](guide::drivers). If a server does something unexpected, look up the symptom
-//! in [Real brokers](guide::pitfalls).
+//! in [Real brokers](guide::brokers).
 //!
 //! # Overview
 //!

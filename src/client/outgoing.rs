@@ -99,7 +99,7 @@ impl<I: Instant> Client<I> {
     ///
     /// Messages in flight still arrive. Their [`subscription`](super::Message::subscription) is `None`,
     /// or the new subscription if you [reuse the id](SubscribeRequest::id). They have a token, but many
-    /// brokers [refuse or ignore their ACK](crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive).
+    /// brokers [refuse or ignore their ACK](crate::guide::brokers#the-receipt-of-an-ack-does-not-arrive).
     ///
     /// # After a reconnect
     ///
@@ -181,7 +181,7 @@ impl<I: Instant> Client<I> {
     /// byte for byte.
     ///
     /// The client does not detect a repeated ACK, or one that a cumulative ACK has covered. RabbitMQ
-    /// [ends the session](crate::guide::pitfalls#an-ack-fails-with-unknown-delivery-tag) for either.
+    /// [ends the session](crate::guide::brokers#rabbitmq-without-stomp-tokio) for either.
     ///
     /// RabbitMQ applies a cumulative ACK or NACK to the earlier messages of **all** subscriptions of
     /// the connection. Use [`AckMode::ClientIndividual`] there unless you subscribe only once.
@@ -284,7 +284,7 @@ impl<I: Instant> Client<I> {
     ///
     /// Negotiated heart-beats are sent automatically. This method is for brokers and proxies that
     /// close idle connections, as Artemis does after 60 seconds. It can also prevent
-    /// [ActiveMQ's pause after a receipt](crate::guide::pitfalls#a-message-after-a-receipt-is-40-ms-late).
+    /// [ActiveMQ's pause after a receipt](crate::guide::brokers#a-message-after-a-receipt-is-40-ms-late).
     ///
     /// # Errors
     ///

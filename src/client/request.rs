@@ -109,7 +109,7 @@ impl<'a> SendRequest<'a> {
     ///
     /// Headers that belong to the frame's own session are omitted: `receipt`, `transaction`,
     /// `message-id`, `subscription` and `ack`. Others can make a broker
-    /// [refuse or discard the copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes).
+    /// [refuse or discard the copy](crate::guide::brokers#a-forwarded-message-is-refused-or-its-copy-vanishes).
     ///
     /// [Malformed header lines](Frame::malformed_headers) are dropped.
     ///
@@ -219,7 +219,7 @@ impl<'a> SendRequest<'a> {
     ///
     /// The session keeps no record of it, so no limit or timeout applies, and the reply arrives as
     /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt). Use it if many receipts
-    /// [never arrive](crate::guide::pitfalls#the-receipt-of-a-send-in-a-transaction-does-not-arrive),
+    /// [never arrive](crate::guide::brokers#the-receipt-of-a-send-in-a-transaction-does-not-arrive),
     /// because tracked ones would add up to
     /// [`max_pending_receipts`](crate::Limits::max_pending_receipts).
     ///
@@ -360,12 +360,12 @@ impl<'a> SubscribeRequest<'a> {
 
     /// Sets the subscription's `id`. Default: a generated number. A durable subscription needs a
     /// fixed id; on RabbitMQ and stomp-broker, follow
-    /// [its recipe](https://docs.rs/stomp-tokio/latest/stomp_tokio/guide/servers/#a-durable-subscription).
+    /// [its recipe](crate::guide::brokers#a-durable-subscription).
     ///
     /// Do not reuse an id with a different ack mode in the same session. A late message would follow
     /// the new mode, and lack a token or have its ACK rejected.
     ///
-    /// Use [no backslash](crate::guide::pitfalls#a-backslash-ends-the-session-or-changes-a-value) in an
+    /// Use [no backslash](crate::guide::brokers#a-backslash-ends-the-session-or-changes-a-value) in an
     /// id, because RabbitMQ's messages then cannot be acknowledged.
     pub fn id(mut self, id: &'a str) -> Self {
         self.id = Some(id);

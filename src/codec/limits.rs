@@ -134,7 +134,7 @@ impl Limits {
     ///
     /// By default, ActiveMQ accepts up to 1,000 header lines and frames of up to 100 MiB, or 10 MiB
     /// since 5.19.9 and 6.2.8. RabbitMQ accepts 100 KiB in one header, but closes a TCP
-    /// connection at [a frame above 4 MiB](crate::guide::pitfalls#a-send-closes-the-connection-without-an-error).
+    /// connection at [a frame above 4 MiB](crate::guide::brokers#a-send-closes-the-connection-without-an-error).
     pub const CLIENT: Self = Self {
         max_head_len: 1 << 20,
         max_connect_head_len: 64 << 10,

@@ -56,7 +56,7 @@
 //!
 //! **RabbitMQ closes a connection that you stop reading**, and the queues redeliver its unacknowledged messages.
 //! Before you pause a consumer, subscribe with
-//! [ACKs and a prefetch](crate::guide::pitfalls#a-slow-handler-gets-handled-messages-again), and raise
+//! [ACKs and a prefetch](crate::guide::brokers#rabbitmq-without-stomp-tokio), and raise
 //! `max_inbox_len` above the size of all prefetched messages, including their headers. The driver then
 //! never has to stop reading. For a prefetch of 32 and messages of 500 kB, 20 MB is enough.
 //!

@@ -120,7 +120,7 @@ fn guide_page(document: &Path, path: &str) -> Option<PathBuf> {
     let core_page = |name: &str| root().join(format!("src/guide/{name}.md"));
     let tokio_page = |name: &str| match name {
         // stomp-tokio re-exports this page.
-        "pitfalls" => core_page(name),
+        "brokers" => core_page(name),
         _ => tokio.join(format!("src/guide/{name}.md")),
     };
     // The front page of stomp-tokio is its README.

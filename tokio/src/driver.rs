@@ -38,7 +38,7 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 /// Every `poll_` method both reads and writes, and only the waker of the latest call is woken. If two
 /// tasks share a driver, as the halves of a split `Stream` and `Sink` do, one flush leaves the reader
 /// asleep for ever. Poll with a waker that wakes both, as in stomp-proto's guide
-/// [Inside your own library](https://docs.rs/stomp-proto/latest/stomp_proto/guide/library/#one-waker).
+/// [Inside your own library](https://docs.rs/stomp-proto/latest/stomp_proto/guide/drivers/#one-waker).
 ///
 /// # Examples
 ///

@@ -78,7 +78,7 @@ pub enum EndReason {
     ///
     /// * The broker discards the backlog of a non-durable topic subscription when the session ends,
     ///   so a reconnect loses it. ActiveMQ Classic also
-    ///   [drops all but its newest 1,000 messages](crate::guide::pitfalls#a-slow-reader-loses-messages)
+    ///   [drops all but its newest 1,000 messages](crate::guide::brokers#a-slow-reader-loses-messages)
     ///   during the session, even in `auto` mode, where a prefetch makes that happen sooner.
     /// * RabbitMQ and `stomp-broker` deliver from `/temp-queue/NAME` without a SUBSCRIBE frame, so
     ///   the ack mode and the prefetch have no effect there.
@@ -148,7 +148,7 @@ pub enum SendError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Undeliverable {
-    /// The body is not UTF-8, and Spring's simple broker would [corrupt it](crate::guide::servers#binary-bodies)
+    /// The body is not UTF-8, and Spring's simple broker would [corrupt it](crate::guide::brokers#binary-bodies)
     /// with this `content-type`. Set none, or `application/octet-stream`.
     BinaryWithOtherType,
     /// The body is not UTF-8, and ActiveMQ's WebSocket would drop it. Use TCP.
@@ -175,7 +175,7 @@ pub enum Error {
     },
     /// The connection was lost, and with it the message or transaction that the request refers to.
     ///
-    /// `subscribe` also returns it if RabbitMQ [keeps closing the WebSocket](crate::guide::pitfalls#a-websocket-closes-without-an-error)
+    /// `subscribe` also returns it if RabbitMQ [keeps closing the WebSocket](crate::guide::brokers#a-websocket-closes-without-an-error)
     /// instead of answering.
     ConnectionLost,
     /// The receipt or reply did not arrive within the call's timeout.

@@ -101,7 +101,7 @@ impl fmt::Debug for ConnectedBody {
 #[non_exhaustive]
 pub enum ConnectionEvent {
     /// A session started. The client restores its subscriptions in it, which are
-    /// [not active yet](crate::guide::pitfalls#updates-are-missed-after-a-reconnect).
+    /// [not active yet](crate::guide::brokers#updates-are-missed-after-a-reconnect).
     Connected {
         /// The address of the broker, without credentials.
         address: String,

@@ -1,14 +1,13 @@
 // The first definition of a link counts, so these replace the README's links to the guide. The
 // module `testing` needs a feature, so its link is the published address.
-//! [servers' pitfalls]: crate::guide::pitfalls
-//! [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
-//! [a-slow-job-runs-again-and-again]: crate::guide::pitfalls#a-slow-job-runs-again-and-again
-//! [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
+//! [brokers]: crate::guide::brokers
+//! [delivery-limit]: crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen
 //! [guide-page]: crate::guide
-//! [introduction-page]: stomp_proto::guide
-//! [pitfalls-page]: crate::guide::pitfalls
-//! [servers-page]: crate::guide::servers
+//! [no-receipt]: crate::guide::brokers#spring-sends-no-receipt
+//! [send-closes]: crate::guide::brokers#a-send-closes-the-connection-without-an-error
+//! [slow-reader]: crate::guide::brokers#a-slow-reader-loses-messages
 //! [testing-page]: https://docs.rs/stomp-tokio/latest/stomp_tokio/testing/
+//! [tutorial]: stomp_proto::guide
 //!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
@@ -45,51 +44,24 @@ pub mod testing;
 
 // A page links to another by its file, for readers of the repository. The first definition of a link
 // counts, so the doc comments below replace those links for rustdoc.
-/// [a-commit-applies-the-acks-of-another-transaction]: crate::guide::pitfalls#a-commit-applies-the-acks-of-another-transaction
-/// [a-durable-subscription]: crate::guide::servers#a-durable-subscription
-/// [a-failed-commit-applies-in-part]: crate::guide::pitfalls#a-failed-commit-applies-in-part
-/// [a-forwarded-message-is-refused-or-its-copy-vanishes]: crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes
-/// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack
-/// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
-/// [a-shared-topic-subscription-is-refused]: crate::guide::pitfalls#a-shared-topic-subscription-is-refused
-/// [a-slow-reader-loses-messages]: crate::guide::pitfalls#a-slow-reader-loses-messages
-/// [a-worker-skips-jobs-and-no-other-worker-gets-them]: crate::guide::pitfalls#a-worker-skips-jobs-and-no-other-worker-gets-them
 /// [a-worker]: crate#a-worker
-/// [acknowledged-messages-come-back-after-a-disconnect]: crate::guide::pitfalls#acknowledged-messages-come-back-after-a-disconnect
-/// [an-idle-connection-is-closed]: crate::guide::pitfalls#an-idle-connection-is-closed
-/// [every-reconnect-fails-because-the-login-is-missing]: crate::guide::pitfalls#every-reconnect-fails-because-the-login-is-missing
-/// [pings-cause-a-heart-beat-timeout]: crate::guide::pitfalls#pings-cause-a-heart-beat-timeout
-/// [pitfalls-page]: crate::guide::pitfalls
+/// [examples]: https://docs.rs/crate/stomp-tokio/latest/source/examples/
 /// [returned-messages]: crate::Subscription#returned-messages
-/// [servers-page]: crate::guide::servers
-/// [spring-disconnects-a-slow-subscriber]: crate::guide::pitfalls#spring-disconnects-a-slow-subscriber
-/// [spring-refuses-a-frame-after-the-call-has-succeeded]: crate::guide::pitfalls#spring-refuses-a-frame-after-the-call-has-succeeded
-/// [stopping-after-a-job]: crate::guide::servers#stopping-after-a-job
-/// [subscription-not-found-follows-unsubscribe]: crate::guide::pitfalls#subscription-not-found-follows-unsubscribe
-/// [the-last-messages-are-missing-after-a-clean-disconnect]: crate::guide::pitfalls#the-last-messages-are-missing-after-a-clean-disconnect
-/// [unsubscribing-loses-messages]: crate::guide::pitfalls#unsubscribing-loses-messages
-/// [updates-are-missed-after-a-reconnect]: crate::guide::pitfalls#updates-are-missed-after-a-reconnect
+/// [acks-come-back]: crate::guide::brokers#acknowledged-messages-come-back-after-a-disconnect
+/// [brokers]: crate::guide::brokers
+/// [delivery-limit]: crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen
+/// [durable]: crate::guide::brokers#a-durable-subscription
+/// [failed-commit]: crate::guide::brokers#a-failed-commit-applies-in-part
+/// [forwarding]: crate::guide::brokers#a-forwarded-message-is-refused-or-its-copy-vanishes
+/// [missed-updates]: crate::guide::brokers#updates-are-missed-after-a-reconnect
+/// [nack]: crate::guide::brokers#a-message-does-not-come-back-after-nack
+/// [slow-reader]: crate::guide::brokers#a-slow-reader-loses-messages
+/// [stop-after-a-job]: crate::guide::brokers#stopping-after-a-job
 ///
 #[doc = include_str!("guide/guide.md")]
 pub mod guide {
-    /// [a-durable-subscription-misses-messages]: crate::guide::pitfalls#a-durable-subscription-misses-messages
-    /// [a-message-does-not-come-back-after-nack]: crate::guide::pitfalls#a-message-does-not-come-back-after-nack
-    /// [a-queue-gives-up-on-messages-that-no-handler-has-seen]: crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen
-    /// [a-reply-or-a-topic-message-ends-the-session-while-a-node-is-down]: crate::guide::pitfalls#a-reply-or-a-topic-message-ends-the-session-while-a-node-is-down
-    /// [a-worker]: crate#a-worker
-    /// [acknowledgements-and-aborts-have-no-effect]: crate::guide::pitfalls#acknowledgements-and-aborts-have-no-effect
-    /// [ending-a-subscription-without-receiving-another-job]: crate::guide::pitfalls#ending-a-subscription-without-receiving-another-job
-    /// [messages-are-reordered-or-the-first-reply-is-missed]: crate::guide::pitfalls#messages-are-reordered-or-the-first-reply-is-missed
-    /// [pitfalls-page]: crate::guide::pitfalls
-    /// [spring-disconnects-a-slow-subscriber]: crate::guide::pitfalls#spring-disconnects-a-slow-subscriber
-    /// [spring-refuses-a-frame-after-the-call-has-succeeded]: crate::guide::pitfalls#spring-refuses-a-frame-after-the-call-has-succeeded
-    /// [transactions-fill-activemqs-heap]: crate::guide::pitfalls#transactions-fill-activemqs-heap
-    ///
-    #[doc = include_str!("guide/servers.md")]
-    pub mod servers {}
-
     #[doc(inline)]
-    pub use stomp_proto::guide::pitfalls;
+    pub use stomp_proto::guide::brokers;
 }
 
 pub use address::{Address, AddressError};

@@ -50,7 +50,7 @@ impl Broker {
     ///
     /// * An ACK or NACK ends the session with an ERROR if it is repeated, is covered by an earlier
     ///   cumulative ACK, or arrives after UNSUBSCRIBE. (On STOMP 1.2, ActiveMQ ignores the last kind,
-    ///   and [some versions](crate::guide::pitfalls#the-receipt-of-an-ack-does-not-arrive) do on 1.0 too.)
+    ///   and [some versions](crate::guide::brokers#the-receipt-of-an-ack-does-not-arrive) do on 1.0 too.)
     /// * A redelivered message has the header `redelivered:true`.
     /// * A topic subscription can use wildcards. `*` matches one dot-separated word. `#` (RabbitMQ)
     ///   and `>` (ActiveMQ) match any number of words.

@@ -29,7 +29,7 @@ mod worker;
 use core::time::Duration;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag, TextMergeStream};
@@ -101,31 +101,38 @@ async fn answer(socket: &mut TcpStream, command: &str, reply: &str) {
     socket.write_all(reply.as_bytes()).await.unwrap();
 }
 
+const PAGES: [&str; 2] = [include_str!("../README.md"), include_str!("../src/guide/guide.md")];
+
+fn example_files() -> impl Iterator<Item = PathBuf> {
+    stomp_test::folder::entries(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"))
+}
+
 #[test]
 fn the_pages_show_the_examples_verbatim() {
-    let pages = [
-        include_str!("../README.md"),
-        include_str!("../src/guide/guide.md"),
-        include_str!("../src/guide/servers.md"),
-    ];
-    let mut shown = Vec::new();
-    let mut events = TextMergeStream::new(pages.into_iter().flat_map(Parser::new));
+    let examples: Vec<_> =
+        example_files().map(|file| std::fs::read_to_string(file).unwrap()).collect();
+    let mut shown = 0;
+    let mut events = TextMergeStream::new(PAGES.into_iter().flat_map(Parser::new));
     while let Some(event) = events.next() {
         // The other blocks run as doc tests.
-        let is_program = matches!(event, Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(info)))
+        let is_copy = matches!(event, Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(info)))
             if info.starts_with("rust,"));
-        if is_program {
+        if is_copy {
             let Some(Event::Text(code)) = events.next() else { panic!("a program is empty") };
-            shown.push(code.into_string());
+            assert!(examples.iter().any(|example| example.contains(&*code)), "{code}");
+            shown += 1;
         }
     }
+    assert_eq!(shown, 3);
+}
 
-    let files = stomp_test::folder::entries(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"));
-    let examples: Vec<_> = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
-    assert_eq!(shown.len(), examples.len());
-    for example in examples {
-        let lines: Vec<_> = example.lines().filter(|line| !line.starts_with("#![")).collect();
-        assert!(shown.iter().any(|code| code.contains(&lines.join("\n"))), "{example}");
+#[test]
+fn the_pages_name_every_example() {
+    for file in example_files() {
+        let name = file.file_name().unwrap().to_str().unwrap();
+        let spellings = [format!("`{name}`"), format!("examples/{name}")];
+        let is_named = PAGES.iter().any(|page| spellings.iter().any(|text| page.contains(text)));
+        assert!(is_named, "{name}");
     }
 }
 

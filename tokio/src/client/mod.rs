@@ -205,7 +205,7 @@ impl Client {
 
     /// Returns a builder for a message that expects a reply. Await the builder to send it and
     /// receive the reply. On a default ActiveMQ Classic, the reply
-    /// [can take 40 ms longer](crate::guide::pitfalls#a-message-after-a-receipt-is-40-ms-late).
+    /// [can take 40 ms longer](crate::guide::brokers#a-message-after-a-receipt-is-40-ms-late).
     /// The client avoids that on Linux and Android, except behind a proxy or with your own
     /// [connector](crate::Config::connector).
     ///

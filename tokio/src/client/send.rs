@@ -22,7 +22,7 @@ use crate::task::signals::LossCursor;
 ///
 /// The result is `Ok` once the broker has confirmed the message, unless [receipts are
 /// off](Self::no_receipt). A confirmed message can still
-/// [reach no queue](crate::guide::pitfalls#a-confirmed-message-reaches-no-queue).
+/// [reach no queue](crate::guide::brokers#a-confirmed-message-reaches-no-queue).
 /// Concurrent sends do not wait for each other; up to
 /// [`max_pending`](crate::Config::max_pending) are unconfirmed at a time.
 ///
@@ -154,7 +154,7 @@ impl<'a> Send<'a> {
     /// leave it out.
     ///
     /// The copy lacks what the server does not show over STOMP, such as RabbitMQ's `x-death`. RabbitMQ
-    /// [can refuse a copy](crate::guide::pitfalls#a-forwarded-message-is-refused-or-its-copy-vanishes)
+    /// [can refuse a copy](crate::guide::brokers#a-forwarded-message-is-refused-or-its-copy-vanishes)
     /// of an AMQP producer's message, or one for a queue that has arguments.
     ///
     /// On Artemis, name a topic's queue `/topic/ADDRESS::QUEUE`. With `/queue/`, the copy is

@@ -52,14 +52,14 @@ pub struct Subscribe<'a> {
 /// * those of a subscription that ends while 16 transactions are open on `stomp-broker`, which
 ///   allows no more;
 /// * a quorum queue's first message whose `x-delivery-count` is above 0, and all later ones, to protect it from the
-///   [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). On RabbitMQ 4.3 only the end of a session raises
+///   [delivery limit](crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen). On RabbitMQ 4.3 only the end of a session raises
 ///   that count. On 4.2 a NACK does too, so there a message is returned once, and a queue with a
 ///   limit of 1 deletes it unless its next delivery is acknowledged.
 ///
 /// According to RabbitMQ's source, a quorum queue can reorder returned messages: 4.2 puts them at the
 /// back if the queue has no delivery limit, and on 4.3 a delayed-retry policy delays them.
 ///
-/// To have nothing to return, [stop after a job](crate::guide::servers#stopping-after-a-job).
+/// To have nothing to return, [stop after a job](crate::guide::brokers#stopping-after-a-job).
 pub struct Subscription {
     messages: Arc<MessageQueue>,
     claim: Claim,
@@ -88,7 +88,7 @@ impl<'a> Subscribe<'a> {
     /// can stop delivering. On Spring, a subscription that reuses an id at once can stay silent
     /// although its status is `Active`.
     ///
-    /// Use [no backslash](crate::guide::pitfalls#a-backslash-ends-the-session-or-changes-a-value) in an
+    /// Use [no backslash](crate::guide::brokers#a-backslash-ends-the-session-or-changes-a-value) in an
     /// id, because RabbitMQ's messages then cannot be acknowledged.
     ///
     /// If an ended subscription had set the same id, SUBSCRIBE and all later calls wait for the
@@ -105,7 +105,7 @@ impl<'a> Subscribe<'a> {
     /// also while the program is away. It keeps the persistent ones when it restarts.
     ///
     /// Give each subscription its own name, and keep its name and topic unchanged. The name is also
-    /// its [`id`](Self::id). [The guide](crate::guide::servers#a-durable-subscription) has an example.
+    /// its [`id`](Self::id). [Real brokers](crate::guide::brokers#a-durable-subscription) has the rules.
     ///
     /// | server | headers | readers with the same name |
     /// |---|---|---|
@@ -135,15 +135,15 @@ impl<'a> Subscribe<'a> {
     ///
     /// With 1, each message costs a round trip. A higher limit is faster, but each lost session counts
     /// as a delivery of every prefetched message, and a quorum queue
-    /// [deletes one after 20](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen).
+    /// [deletes one after 20](crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen).
     ///
     /// A worker that acknowledges only every
     /// hundredth message needs at least 100. On ActiveMQ Classic, a worker that waits for more than 200
-    /// messages [can stall](crate::guide::pitfalls#a-worker-that-acknowledges-in-batches-stalls) with
+    /// messages [can stall](crate::guide::brokers#a-worker-that-acknowledges-in-batches-stalls) with
     /// any prefetch.
     ///
     /// Use 1 for slow jobs. Time in the client's buffer counts towards RabbitMQ's consumer timeout,
-    /// after which [jobs run again](crate::guide::pitfalls#a-slow-job-runs-again-and-again).
+    /// after which [jobs run again](crate::guide::brokers#a-slow-job-runs-again-and-again).
     ///
     /// Unless you set the [`capacity`](Self::capacity), the client buffers this many messages of any
     /// size, and the subscription cannot overflow while the broker respects the limit.
@@ -152,7 +152,7 @@ impl<'a> Subscribe<'a> {
     /// Spring's simple broker, and is approximate on Artemis, which counts bytes.
     ///
     /// In `auto` mode it provides no flow control. But in every mode, ActiveMQ Classic
-    /// [can drop a topic's messages](crate::guide::pitfalls#a-slow-reader-loses-messages) once more
+    /// [can drop a topic's messages](crate::guide::brokers#a-slow-reader-loses-messages) once more
     /// than 1,000 wait beyond the prefetch, so a lower prefetch loses them sooner.
     pub fn prefetch(mut self, count: u16) -> Self {
         self.options.prefetch = Some(count.max(1));
@@ -164,7 +164,7 @@ impl<'a> Subscribe<'a> {
     ///
     /// In `auto` mode the broker forgets a message as it sends it, so everything in flight is lost
     /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s, and
-    /// [Spring](crate::guide::pitfalls#spring-disconnects-a-slow-subscriber) within seconds. The
+    /// [Spring](crate::guide::brokers#spring-disconnects-a-slow-subscriber) within seconds. The
     /// client pauses it only when the [buffer](Self::capacity) is full.
     ///
     /// RabbitMQ's `client` mode also settles the messages of the connection's other subscriptions.
@@ -181,10 +181,10 @@ impl<'a> Subscribe<'a> {
     /// It is as convenient as [`AckMode::Auto`], but a queue keeps every message that you have
     /// not taken, and sends no more than the [`prefetch`](Self::prefetch), which defaults to 16
     /// here. So a slow reader, a lost connection or an early stop leaves the other messages in their
-    /// queue, up to its [delivery limit](crate::guide::pitfalls#a-queue-gives-up-on-messages-that-no-handler-has-seen). A crash still loses
+    /// queue, up to its [delivery limit](crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen). A crash still loses
     /// the message that you were processing.
     ///
-    /// **On a topic, a slow reader [can still lose messages](crate::guide::pitfalls#a-slow-reader-loses-messages).**
+    /// **On a topic, a slow reader [can still lose messages](crate::guide::brokers#a-slow-reader-loses-messages).**
     /// Unless the subscription is durable, ActiveMQ Classic keeps only the prefetch and the newest
     /// 1,000, and reports no error.
     ///

@@ -49,7 +49,7 @@ use crate::task::unacked::Verdict;
 ///   until its heap is full. Use `client` mode with `hold_acks`, or acknowledge after the commit.
 /// * Spring's simple broker ignores transactions, and delivers aborted messages.
 /// * Spring's broker relay can reorder frames, so that the commit fails and the broker
-///   [stores only some of the messages](crate::guide::pitfalls#a-transaction-through-springs-relay-is-stored-in-part).
+///   [stores only some of the messages](crate::guide::brokers#a-transaction-through-springs-relay-is-stored-in-part).
 pub struct Transaction {
     claim: Claim,
     holds_acks: bool,

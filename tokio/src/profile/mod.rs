@@ -29,41 +29,54 @@ pub(crate) const KEPT_MESSAGES_WARNING: &str = "in `client-individual` mode Acti
 /// The client detects the profile from each CONNECTED frame and reports it in
 /// [`State::profile`](crate::State::profile). Set it with [`Config::profile`](crate::Config::profile) for
 /// Spring, and for an Artemis that hides its `server` header.
-/// The [guide](crate::guide::servers) has a recipe for each server.
+/// [Real brokers](crate::guide::brokers) has what is left to you.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Profile {
     /// An unidentified server. Any ERROR that is not a known outage is taken for a refusal.
     #[default]
     Generic,
-    /// RabbitMQ, also with `stomp.hide_server_info`. The client sends no SUBSCRIBE for a `/temp-queue/`,
-    /// because the `reply-to` header opens it. It [emulates](crate::Subscribe::ack_mode) `client` mode, and
-    /// [holds a transaction's acknowledgements](crate::Transaction::ack).
-    RabbitMq,
-    /// ActiveMQ Classic. The client deactivates a durable subscription before it deletes it, and by
-    /// default times out after three heart-beat intervals instead of two. On Linux and Android, it
-    /// acknowledges TCP data early on the sockets that it opens, which avoids pauses of 40 ms.
-    ActiveMq,
-    /// ActiveMQ Artemis. The client converts a prefetch count to 1 KiB per message, keeps an idle connection
-    /// open without negotiated heart-beats, and splits WebSocket messages at 64,000 bytes. It reuses
-    /// transaction ids, and writes [their acknowledgements](crate::Transaction::ack) after the commit.
-    /// As on ActiveMQ Classic, a [reused subscription id](crate::Subscribe::id) gets a suffix.
+    /// RabbitMQ, also with `stomp.hide_server_info`. The client:
     ///
-    /// A `/queue/` name is an anycast queue, unless it contains `::` or you set `destination-type` or
-    /// `subscription-type`. A name with the scheme of a JMS `reply-to`, such as `queue://`, reaches its requester.
+    /// * sends no SUBSCRIBE for a `/temp-queue/`, because the `reply-to` header opens it;
+    /// * [emulates](crate::Subscribe::ack_mode) `client` mode;
+    /// * sets a [prefetch](crate::Subscribe::prefetch) whenever it acknowledges;
+    /// * [holds a transaction's acknowledgements](crate::Transaction::ack);
+    /// * [returns untaken messages](crate::Subscription#returned-messages) when it unsubscribes;
+    /// * sends heart-beats instead of WebSocket pings, while it expects the broker's.
+    RabbitMq,
+    /// ActiveMQ Classic. The client:
+    ///
+    /// * deactivates a durable subscription before it deletes it;
+    /// * times out after three heart-beat intervals instead of two;
+    /// * acknowledges TCP data early on Linux and Android, which avoids pauses of 40 ms;
+    /// * aborts a transaction whose ACK the broker would lose;
+    /// * [refuses](crate::Undeliverable) a binary body over WebSocket;
+    /// * adds a suffix to a [reused subscription id](crate::Subscribe::id).
+    ActiveMq,
+    /// ActiveMQ Artemis. The client:
+    ///
+    /// * makes a `/queue/` name anycast, unless it contains `::` or you set `destination-type` or `subscription-type`;
+    /// * translates the scheme of a JMS `reply-to`, such as `queue://`;
+    /// * converts a prefetch count to 1 KiB per message;
+    /// * refuses a [`nack`](crate::Message::nack) that would delete the message;
+    /// * reuses transaction ids, and writes [their acknowledgements](crate::Transaction::ack) after the commit;
+    /// * sends a heart-beat every 20 s if none are negotiated;
+    /// * splits WebSocket messages at 64,000 bytes;
+    /// * adds a suffix to a [reused subscription id](crate::Subscribe::id).
     Artemis,
     /// A Spring application, with the simple broker or a broker relay. It is never detected, because Spring
-    /// does not identify itself.
+    /// does not identify itself. The client:
     ///
-    /// The client requests no [receipts](crate::Config::receipts) from Spring itself, accepts a MESSAGE without an `ack` header,
-    /// sends heart-beats even while it is busy, and splits WebSocket messages at 8,000 bytes. It adds
-    /// `content-type:application/octet-stream` to a message that has no type and is not UTF-8, if the
-    /// whole first segment of the destination is `topic`, `queue`, `user`, `exchange`, `amq`, `temp-queue`,
-    /// `reply-queue` or `remote-temp-queue`. So `/topic/a` [gets it](crate::guide::servers#binary-bodies), and
-    /// `/app/a`, `/topics/a` and `/topic.a` do not. It still adapts to the broker that a relay forwards to.
-    ///
-    /// If CONNECTED names a server, a relay is behind Spring. Messages to `/queue/`, `/topic/`, `/exchange/` and
-    /// `/amq/queue/` then ask for a receipt, and [fail without it](crate::SendError::NoReceipt).
+    /// * requests no [receipts](crate::Config::receipts) from Spring itself;
+    /// * adapts to a relay's broker, and [requires](crate::SendError::NoReceipt) its receipts for messages to `/queue/`,
+    ///   `/topic/`, `/exchange/` and `/amq/queue/`;
+    /// * accepts a MESSAGE without an `ack` header;
+    /// * sends heart-beats even while it is busy;
+    /// * splits WebSocket messages at 8,000 bytes;
+    /// * adds `content-type:application/octet-stream` to a [binary body](crate::guide::brokers#binary-bodies) without a
+    ///   type, if the destination's whole first segment is `topic`, `queue`, `user`, `exchange`, `amq`, `temp-queue`,
+    ///   `reply-queue` or `remote-temp-queue`.
     Spring,
     /// The `stomp-broker` crate, which has RabbitMQ's destinations.
     StompBroker,

@@ -56,7 +56,7 @@ pub enum Overflow {
     /// [`max_parked_len`](crate::Subscribe::max_parked_len).
     ///
     /// During the pause a frozen broker goes unnoticed, and without heart-beats so does a closed
-    /// connection. RabbitMQ [soon closes](crate::guide::pitfalls#a-slow-reader-loses-messages) a
+    /// connection. RabbitMQ [soon closes](crate::guide::brokers#a-slow-reader-loses-messages) a
     /// connection that is not read. A [`prefetch`](crate::Subscribe::prefetch) avoids the pause.
     #[default]
     StopReading,

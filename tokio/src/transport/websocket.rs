@@ -89,7 +89,7 @@ impl<W, M> WebSocket<W, M> {
     ///
     /// `payload` returns the bytes of a text or binary message, and `None` for ping, pong and
     /// close messages. The connection ends when the stream does. The
-    /// [chat server](https://docs.rs/stomp-proto/latest/stomp_proto/guide/websocket/) in the guide
+    /// [chat server](https://docs.rs/stomp-proto/latest/stomp_proto/guide/drivers/#websocket) in the guide
     /// of `stomp-proto` is an example.
     pub fn new(socket: W, payload: fn(M) -> Option<Bytes>) -> Self
     where
