@@ -31,7 +31,8 @@ use crate::profile::Peer;
 /// reader can be another task than the one that will commit, so a short wait proves nothing.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The transactions of a session, by key. Each stays here until its handle is dropped.
+/// The transactions of a session, by key. Each stays here until its handle is dropped, or if
+/// `commit` was called, until that call has its result.
 #[derive(Default)]
 pub(super) struct Transactions {
     by_key: BTreeMap<Key, TransactionState>,
@@ -71,6 +72,9 @@ struct TransactionState {
     /// Whether the transaction was aborted because one of its messages was settled outside it. Only
     /// `commit` reports that.
     is_aborted: bool,
+    /// Whether `commit` was called. That call continues if its future is dropped, because the
+    /// postponed acknowledgements would otherwise fill their subscription's prefetch forever.
+    has_commit_call: bool,
 }
 
 impl Transactions {
@@ -165,6 +169,7 @@ impl Transactions {
         let mut aborted = TransactionState { is_aborted: true, ..TransactionState::default() };
         // A `commit` that is waiting for these receipts gets its result once they have arrived.
         if let Some(transaction) = self.by_key.get_mut(&key) {
+            aborted.has_commit_call = transaction.has_commit_call;
             aborted.unconfirmed = core::mem::take(&mut transaction.unconfirmed);
             aborted.early_receipt = transaction.early_receipt;
         }
@@ -346,6 +351,16 @@ impl Transactions {
         }
         // ABORT is refused only when the session is ending, which aborts the transaction too.
         protocol.abort(transaction.handle?).ok()
+    }
+
+    pub(super) fn add_commit_call(&mut self, key: Key) {
+        if let Ok(transaction) = self.get(key) {
+            transaction.has_commit_call = true;
+        }
+    }
+
+    pub(super) fn has_commit_call(&self, key: Key) -> bool {
+        self.by_key.get(&key).is_some_and(|transaction| transaction.has_commit_call)
     }
 
     /// Records the receipt of COMMIT. Returns whether the commit is complete.

@@ -118,13 +118,29 @@ async fn a_call_during_the_commit_never_causes_a_second_or_late_acknowledgement(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dropped_commit_leaves_the_job_unacknowledged() {
-    let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
+async fn a_dropped_commit_continues() {
+    for (server, frames) in
+        [(ARTEMIS, "COMMIT ACK:a"), (RABBITMQ, "COMMIT ACK:a"), (ACTIVEMQ, "ACK:a COMMIT")]
+    {
+        let (client, _peer, mut connection) = start_as(config(), server).await;
+        let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
+        let (transaction, send) = begin_with_result(&client, &mut connection, &[&a]).await;
+        assert_pending(transaction.commit()).await;
+        sleep(secs(1)).await;
+        answer(&mut connection, &send, "RECEIPT").await;
+        assert_eq!(confirm_all(&mut connection).await, frames, "{server}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_commit_that_times_out_leaves_the_job_unacknowledged() {
+    let (client, _peer, mut connection) =
+        start_as(config().receipt_timeout(secs(9)), ARTEMIS).await;
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
-    let (transaction, send) = begin_with_result(&client, &mut connection, &[&a]).await;
+    let (transaction, _send) = begin_with_result(&client, &mut connection, &[&a]).await;
     assert_pending(transaction.commit()).await;
-    answer(&mut connection, &send, "RECEIPT").await;
     assert_eq!(confirm_all(&mut connection).await, "COMMIT");
+    sleep(secs(9)).await;
     a.ack().await.unwrap();
     assert_eq!(confirm_all(&mut connection).await, "ACK:a");
 }

@@ -308,12 +308,17 @@ impl Ledger {
         }
     }
 
-    /// Cancels a call. A message within `max_pending` and an acknowledgement are still sent.
+    /// Cancels a call. A message within `max_pending`, an acknowledgement and a commit are still sent.
     pub(super) fn cancel(&mut self, key: Key) {
         self.lost_resubscribes.remove(&key);
         match self.entries.get(key).map(|entry| &entry.call.operation) {
             Some(Operation::Send { .. }) if !self.deferred.contains(&key) => {}
-            Some(Operation::Settle(_) | Operation::SettleInTransaction { .. }) | None => {}
+            Some(
+                Operation::Settle(_)
+                | Operation::SettleInTransaction { .. }
+                | Operation::Commit { .. },
+            )
+            | None => {}
             Some(_) => {
                 self.remove(key);
             }

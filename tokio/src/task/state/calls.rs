@@ -107,6 +107,9 @@ impl ClientState {
             self.finish(call, Err(CallError::LOST));
             return;
         }
+        if let (Some(live), Operation::Commit { transaction }) = (&mut self.live, &call.operation) {
+            live.transactions.add_commit_call(*transaction);
+        }
         if let Some(call) = self.try_start(call, now) {
             self.ledger.add(call);
         }
@@ -148,13 +151,20 @@ impl ClientState {
         self.subscriptions.release(key);
         self.resubscribes.forget(key);
         self.replies.remove(key);
+        if !self.live.as_ref().is_some_and(|live| live.transactions.has_commit_call(key)) {
+            self.release_transaction(key);
+        }
+        self.unsubscribe_ended();
+    }
+
+    /// Forgets a transaction, and aborts it if it is still open.
+    fn release_transaction(&mut self, key: Key) {
         if let (Some(protocol), Some(live)) = (&mut self.protocol, &mut self.live) {
             let has_queued_abort = live.transactions.release(protocol, key).is_some();
             if has_queued_abort {
                 self.ledger.queued_untracked(queued_len(protocol));
             }
         }
-        self.unsubscribe_ended();
     }
 
     /// Queues the frames of the ready calls in order, while the session has capacity.
@@ -335,7 +345,7 @@ impl ClientState {
         }
     }
 
-    /// Applies the result of a call to its subscription or request.
+    /// Applies the result of a call to its subscription, transaction or request.
     pub(super) fn conclude(&mut self, call: Call, result: Result<(), CallError>) -> CallAnswer {
         let is_awaited = call.is_awaited();
         let Call { key, operation, reply, .. } = call;
@@ -372,6 +382,7 @@ impl ClientState {
                     self.subscriptions.end(subscription, EndReason::Drained);
                 }
             }
+            Operation::Commit { transaction } => self.release_transaction(transaction),
             // Nobody gets the result of this call, so `flush` has to report that it was discarded.
             Operation::Settle(settlement) if !is_awaited && !settlement.has_receipt => {
                 let is_lost = matches!(result, Err(CallError::Lost { .. }));
