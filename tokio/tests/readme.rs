@@ -109,8 +109,13 @@ fn example_files() -> impl Iterator<Item = PathBuf> {
 
 #[test]
 fn the_pages_show_the_examples_verbatim() {
-    let examples: Vec<_> =
-        example_files().map(|file| std::fs::read_to_string(file).unwrap()).collect();
+    let mut examples = Vec::<String>::new();
+    for file in example_files() {
+        // The pages omit lint attributes.
+        let source = std::fs::read_to_string(file).unwrap();
+        examples
+            .push(source.split_inclusive('\n').filter(|line| !line.starts_with("#![")).collect());
+    }
     let mut shown = 0;
     let mut events = TextMergeStream::new(PAGES.into_iter().flat_map(Parser::new));
     while let Some(event) = events.next() {

@@ -26,7 +26,8 @@ pub enum CloseReason {
     Disconnected,
     /// DISCONNECT ended the session before all receipts had arrived (client only). The broker may
     /// have refused those requests, which [`Client::unconfirmed`](crate::Client::unconfirmed)
-    /// lists. [Wait for receipts](crate::guide::client#disconnecting) before you disconnect.
+    /// lists. [Wait for receipts](https://docs.rs/stomp-proto/latest/stomp_proto/guide/client/#disconnecting)
+    /// before you disconnect.
     Unconfirmed,
     /// The peer closed the connection between two frames, without DISCONNECT. It may be restarting,
     /// so wait before you reconnect.
