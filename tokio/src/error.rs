@@ -151,7 +151,8 @@ pub enum Undeliverable {
     /// The body is not UTF-8, and Spring's simple broker would [corrupt it](crate::guide::brokers#binary-bodies)
     /// with this `content-type`. Set none, or `application/octet-stream`.
     BinaryWithOtherType,
-    /// The body is not UTF-8, and ActiveMQ's WebSocket would drop it. Use TCP.
+    /// The body is not UTF-8, and ActiveMQ's WebSocket would drop it. Use TCP. If the WebSocket
+    /// belongs to Spring's relay, set [`Profile::Spring`](crate::Profile::Spring) instead.
     BinaryOverWebSocket,
     /// A topic's message is [forwarded](crate::Send::forward) to `/queue/ADDRESS::QUEUE`, with the topic's
     /// address. If that is a queue of the topic, Artemis discards the copy. Write `/topic/ADDRESS::QUEUE`.
@@ -385,7 +386,8 @@ impl fmt::Display for Undeliverable {
                  `application/octet-stream`"
             }
             Self::BinaryOverWebSocket => {
-                "ActiveMQ's WebSocket drops a body that is not UTF-8; connect over TCP"
+                "ActiveMQ's WebSocket drops a body that is not UTF-8; connect over TCP, or set \
+                 `Profile::Spring` for Spring's relay"
             }
             Self::TopicQueue => {
                 "Artemis can discard a topic's message for `/queue/ADDRESS::QUEUE`; name a topic's \

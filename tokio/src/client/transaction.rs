@@ -94,8 +94,9 @@ impl Transaction {
     ///
     /// RabbitMQ and Artemis would apply the ACK although they refuse one of the transaction's messages.
     /// So the client holds it until those are confirmed, and `commit` then waits for its receipt too.
-    /// If `commit` fails or is dropped in between, the messages are published, and the job is
-    /// delivered again. On ActiveMQ, COMMIT waits for the messages' receipts instead.
+    /// If `commit` fails in between, the messages are published, and the job is unacknowledged again.
+    /// On ActiveMQ, COMMIT waits for the messages' receipts instead. After a timeout the job still
+    /// counts against the prefetch, so repeat the transaction or disconnect.
     ///
     /// A refused message can still consume the job if it asks for no
     /// [receipt](TransactionSend::receipt), or on RabbitMQ if you
@@ -139,7 +140,7 @@ impl Transaction {
     /// in it that [asks for a receipt](TransactionSend::receipt), as all do by default.
     ///
     /// If [receipts are off](crate::Config::receipts), `Ok` only means that COMMIT is queued. If
-    /// the future is dropped, the transaction may still be committed.
+    /// the future is dropped after its first poll, the commit continues.
     ///
     /// # Errors
     ///
