@@ -111,6 +111,8 @@ impl Source {
         let routing_type = value_of(headers, "subscription-type");
         let durable = flag(headers, "durable").or(flag(headers, "persistent"));
         let has_durable_name = DURABLE_NAMES.iter().any(|name| value_of(headers, name).is_some());
+        // ActiveMQ Classic and Artemis ignore RabbitMQ's headers, so a topic stays a topic there.
+        let reads_queue_flags = peer.broker().durable_name_header.is_none();
         let has_no_prefix = !destination.contains('/');
         let lasts = if has_durable_name || destination.contains("::") {
             true
@@ -126,7 +128,9 @@ impl Source {
             || destination.starts_with("/amq/queue/")
         {
             durable != Some(false)
-        } else if durable == Some(true) || value_of(headers, "x-queue-name").is_some() {
+        } else if reads_queue_flags
+            && (durable == Some(true) || value_of(headers, "x-queue-name").is_some())
+        {
             // The queue of an exchange's subscription is exclusive by default, whatever its name.
             let is_shared =
                 destination.starts_with("/topic/") || flag(headers, "exclusive") == Some(false);
