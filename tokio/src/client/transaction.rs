@@ -150,7 +150,7 @@ impl Transaction {
     ///   unknown. A refused message can give `ConnectionLost` each time, so limit your retries. You
     ///   also get it if a held acknowledgement became stale during the commit.
     /// * [`Error::Stale`] if one of its acknowledgements can no longer take effect: the message was
-    ///   settled outside of the transaction, or the client has unsubscribed (with ActiveMQ or
+    ///   settled outside of the transaction, or the client has unsubscribed (with ActiveMQ, Artemis or
     ///   [`hold_acks`](Self::hold_acks)). The transaction is aborted.
     pub async fn commit(self) -> Result<(), Error> {
         let commit = Operation::Commit { transaction: self.claim.key };
