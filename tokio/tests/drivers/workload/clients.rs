@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stomp_proto::client::{AckToken, Event, SendRequest, SubscribeRequest};
 use stomp_proto::driver::Next;
-use stomp_proto::{AckMode, Client, ClientConfig, CloseReason, RequestError, Role};
+use stomp_proto::{AckMode, Client, ClientConfig, CloseReason, HeartBeat, RequestError, Role};
 use stomp_tokio::{Backoff, Config, Error, Message, Resend, Subscription};
 
 use super::driving::{Application, Clock};
@@ -28,6 +28,7 @@ pub(super) async fn with_async_client(run: &Arc<Run>, network: Arc<Network>) {
         .tls(Arc::clone(&TLS.0))
         .limits(run.limits())
         .connect_timeout(NEVER)
+        .heart_beat(HeartBeat::NONE)
         .max_pending(WINDOW.into())
         .resend(Resend::AtLeastOnce)
         .backoff(Backoff { first: BACKOFF, longest: BACKOFF, max_attempts: Some(3) })
