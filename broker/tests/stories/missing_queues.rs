@@ -99,8 +99,8 @@ async fn worker_outlives_a_requester_that_named_its_own_queue() {
     let broker = start().await;
     let (mut worker, mut requester) = (broker.session().await, broker.session().await);
     worker.request("SUBSCRIBE\nid:0\ndestination:/queue/service\nreceipt:r\n\n\0").await;
-    requester.send("SUBSCRIBE\nid:0\ndestination:/queue/a%2Fb\ndurable:false\n\n\0").await;
-    requester.send("SEND\ndestination:/queue/service\nreply-to:/amq/queue/a%2Fb\n\n\0").await;
+    requester.send("SUBSCRIBE\nid:0\ndestination:/queue/my%2Fown\ndurable:false\n\n\0").await;
+    requester.send("SEND\ndestination:/queue/service\nreply-to:/amq/queue/my%2Fown\n\n\0").await;
     let request = worker.receive().await;
     let reply =
         format!("SEND\ndestination:{}\nreceipt:r\n\n42\0", header(&request, "reply-to").unwrap());
