@@ -50,7 +50,7 @@ mod tests {
     /// The checksum is that of `format!("{all:?}")` in Rust 1.95.
     #[test]
     fn every_code_point_keeps_its_stored_spelling() {
-        let all = String::from_iter(char::MIN..=char::MAX);
+        let all: String = (char::MIN..=char::MAX).collect();
         let checksum = Sha256::digest(quoted(&all));
         let checksum: Vec<_> = checksum.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(
