@@ -86,8 +86,7 @@
 //!                        poll_io(now): whether to read or write, and the next deadline
 //! ```
 //!
-//! A request only queues a frame. Nothing is sent until a driver writes and flushes the outbox. To
-//! write a driver yourself, see the [rules for drivers](Io#rules-for-drivers).
+//! A request only queues a frame. Nothing is sent until a driver writes and flushes the outbox.
 //!
 //! # Guarantees
 //!

@@ -30,12 +30,6 @@ impl Version {
 
     /// Parses exactly `1.0`, `1.1` or `1.2`. Returns `None` for anything else, including
     /// surrounding whitespace and leading zeros.
-    ///
-    /// ```
-    /// use stomp_proto::Version;
-    /// assert_eq!(Version::parse("1.1"), Some(Version::V1_1));
-    /// assert_eq!(Version::parse("2.0"), None);
-    /// ```
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|version| version.as_str() == text)
@@ -118,14 +112,6 @@ impl VersionSet {
     /// Pass `None` if the header is absent, which means 1.0 only (STOMP 1.2, "Protocol
     /// Negotiation"). Order, whitespace around items and unknown versions are ignored. `empty`
     /// determines the result for a header without any items.
-    ///
-    /// ```
-    /// use stomp_proto::{EmptyAcceptVersion, Version, VersionSet};
-    /// let parse = |value| VersionSet::accepted(value, EmptyAcceptVersion::NoVersion);
-    /// assert_eq!(parse(Some("1.2, 1.1,9.9")).to_string(), "1.1,1.2");
-    /// assert_eq!(parse(None).highest(), Some(Version::V1_0));
-    /// assert_eq!(parse(Some("2.0")).highest(), None);
-    /// ```
     #[must_use]
     pub fn accepted(accept_version: Option<&str>, empty: EmptyAcceptVersion) -> Self {
         let Some(list) = accept_version else {

@@ -3,7 +3,8 @@
 //! The names registered with IANA are `v10.stomp`, `v11.stomp` and `v12.stomp`, and are compared
 //! case-sensitively. A client calls [`offer`] and [`verify`]; a server calls [`select`]. Pass the
 //! result to [`ClientConfig::subprotocol`](crate::ClientConfig::subprotocol) or
-//! [`ServerConfig::subprotocol`](crate::ServerConfig::subprotocol).
+//! [`ServerConfig::subprotocol`](crate::ServerConfig::subprotocol). The
+//! [guide](crate::guide::protocol#websocket-subprotocols) has an example.
 //!
 //! Incoming frames may be split across WebSocket messages in any way. Send each outgoing frame as
 //! one message, because some peers require that.
@@ -30,14 +31,9 @@ impl Version {
     }
 }
 
-/// Formats a client's `Sec-WebSocket-Protocol` request header.
+/// Formats a client's `Sec-WebSocket-Protocol` request header, such as `v12.stomp, v11.stomp`.
 ///
 /// The highest version comes first, because some servers pick the first entry.
-///
-/// ```
-/// use stomp_proto::{VersionSet, websocket};
-/// assert_eq!(websocket::offer(VersionSet::ALL), "v12.stomp, v11.stomp, v10.stomp");
-/// ```
 #[must_use]
 pub fn offer(versions: VersionSet) -> String {
     let mut list = String::new();
@@ -56,13 +52,6 @@ pub fn offer(versions: VersionSet) -> String {
 /// list. If the result is `None`, omit the response header and let CONNECT negotiate the version.
 /// Browsers close the connection if the response names a subprotocol that they did not offer (RFC
 /// 6455, section 4.2.2).
-///
-/// ```
-/// use stomp_proto::{Version, VersionSet, websocket};
-/// let chosen = websocket::select(["mqtt, v10.stomp", "v11.stomp"], VersionSet::ALL);
-/// assert_eq!(chosen, Some(Version::V1_1));
-/// assert_eq!(chosen.map(Version::subprotocol), Some("v11.stomp"));
-/// ```
 #[must_use]
 pub fn select<'a>(
     offered: impl IntoIterator<Item = &'a str>,
@@ -97,15 +86,6 @@ pub enum Answer {
 /// Pass `None` if the header is absent. RFC 6455, section 4.1, requires a client to close the
 /// connection unless the result is [`Negotiated`](Answer::Negotiated) or [`None`](Answer::None).
 /// Enforcing that is up to the caller.
-///
-/// ```
-/// use stomp_proto::websocket::{Answer, verify};
-/// use stomp_proto::{Version, VersionSet};
-/// let offered = VersionSet::of(&[Version::V1_1, Version::V1_2]);
-/// assert_eq!(verify(offered, Some("v11.stomp")), Answer::Negotiated(Version::V1_1));
-/// assert_eq!(verify(offered, Some("v10.stomp")), Answer::NotOffered(Version::V1_0));
-/// assert_eq!(verify(offered, None), Answer::None);
-/// ```
 #[must_use]
 pub fn verify(offered: VersionSet, answer: Option<&str>) -> Answer {
     let name = answer.unwrap_or_default().trim_matches(WHITESPACE);

@@ -28,20 +28,12 @@ use crate::version::Version;
 /// A sans-IO STOMP client. The [guide](crate::guide) introduces it, and the
 /// [module documentation](super) has its states.
 ///
-/// Requests fail with [`RequestError::NotConnected`] before CONNECTED and after
-/// [`Client::disconnect`], and with [`RequestError::Ended`] once the session has ended. A failed
-/// request changes nothing and queues nothing.
-///
 /// `I` is the driver's [clock type](Instant). With the `std` feature it defaults to
 /// `std::time::Instant`.
 ///
-/// # Stale tokens
-///
 /// Ack tokens, transactions and receipt ids are valid only in the session that issued them.
-/// Subscription handles also survive [`reconnect`](Client::reconnect). Using any of these values where
-/// it is not valid fails with [`UsageError::Stale`], even after its client was dropped. On targets
-/// without atomic read-modify-write operations, such as `thumbv6m`, a new client may accept those of a
-/// dropped one, so drop them together with their client.
+/// Subscription handles also survive [`reconnect`](Client::reconnect). Anywhere else, these values
+/// fail with [`UsageError::Stale`].
 pub struct Client<#[cfg(feature = "std")] I = std::time::Instant, #[cfg(not(feature = "std"))] I> {
     pub(crate) connection: Connection<I>,
     pub(super) state: SessionState,
@@ -205,11 +197,13 @@ impl<I: Instant> Client<I> {
 
     /// Returns the requests that are still waiting for a receipt, ordered by receipt id.
     ///
-    /// The list is final after [`Event::Closed`]. It is not a list of what to resend: it excludes a
-    /// request that an ERROR identified by `receipt-id`, the confirmed SENDs of a
-    /// [transaction](crate::guide::client#transactions) that failed, any SEND with an
-    /// [`untracked_receipt`](super::SendRequest::untracked_receipt), and any request whose receipt
-    /// you have [forgotten](Client::forget_receipt).
+    /// The list is final after [`Event::Closed`]. It is not a list of what to resend, because it
+    /// omits:
+    ///
+    /// * a request that an ERROR identified by `receipt-id`;
+    /// * the confirmed SENDs of a [transaction](crate::guide::client#transactions) that failed;
+    /// * a request whose receipt is [untracked](super::SendRequest::untracked_receipt) or
+    ///   [forgotten](Client::forget_receipt).
     pub fn unconfirmed(&self) -> impl Iterator<Item = Unconfirmed> {
         self.receipts.unconfirmed(self.connection.outbox.written())
     }
@@ -220,10 +214,8 @@ impl<I: Instant> Client<I> {
     /// Call it for each SEND of a [transaction](crate::guide::client#transactions) that you abort,
     /// because RabbitMQ never sends their receipts.
     ///
-    /// The receipt no longer counts towards
-    /// [`max_pending_receipts`](crate::Limits::max_pending_receipts), is not reported as
-    /// [overdue](Event::ReceiptOverdue), and leaves [`Client::unconfirmed`]. The request is not
-    /// cancelled, and the call proves nothing about it or any other request. A RECEIPT that still
+    /// The receipt stops counting as pending, [overdue](Event::ReceiptOverdue) or
+    /// [unconfirmed](Client::unconfirmed), but the request is not cancelled. A RECEIPT that still
     /// arrives is an [`Event::UnknownReceipt`], and an ERROR that names it ends the session with
     /// `receipt: None`.
     ///
@@ -253,12 +245,9 @@ impl<I: Instant> Client<I> {
         true
     }
 
-    /// Returns `true` if a request would now fail with neither [`RequestError::NotConnected`] nor
-    /// [`RequestError::Ended`]. It can still fail for another reason, such as a full outbox.
-    ///
-    /// This is the case from [`Event::Connected`] until you call [`Client::disconnect`], a write
-    /// fails or the session ends. **Events can remain when it is `false`**, so keep polling until
-    /// [`Event::Closed`].
+    /// Returns `true` from [`Event::Connected`] until you call [`Client::disconnect`], a write
+    /// fails or the session ends. After that, requests fail with [`RequestError::NotConnected`] or
+    /// [`RequestError::Ended`]. **Events can remain**, so keep polling until [`Event::Closed`].
     ///
     /// It describes the session and not the socket, so it stays `true` if you drop the connection
     /// yourself, for example with a driver's `into_session`.

@@ -94,14 +94,11 @@ impl Connected {
         self.frame.header(name::SERVER)
     }
 
-    /// Returns the body that followed the headers, which is usually empty. Some market data feeds
-    /// send their catalogue in it.
+    /// Returns the body that followed the headers, which is usually empty.
     ///
-    /// STOMP 1.1 and 1.2 forbid such a body. There
-    /// [`connected_body`](super::Leniency::connected_body) accepts it, as [`Deviation::ConnectedBody`].
-    /// It ends at the first NUL regardless of `content-length`, and one that exceeds
-    /// [`max_connect_head_len`](crate::Limits::max_connect_head_len) (64 KiB by default) ends the
-    /// session.
+    /// On STOMP 1.1 and 1.2 it needs [`connected_body`](super::Leniency::connected_body). It ends
+    /// at the first NUL regardless of `content-length`, and one that exceeds
+    /// [`max_connect_head_len`](crate::Limits::max_connect_head_len) ends the session.
     ///
     /// [The frame](Self::as_frame) has neither the body nor its `content-length`, so that it can be
     /// encoded. `Debug` omits the body, because it may contain a token.
@@ -119,8 +116,7 @@ impl Connected {
         &self.not_renewed
     }
 
-    /// Returns the violations of the specification that were accepted in this frame. See
-    /// [`Leniency`](super::Leniency).
+    /// Returns the [accepted violations](super::Leniency) of the specification in this frame.
     pub fn deviations(&self) -> impl Iterator<Item = Deviation> {
         self.deviations.iter()
     }
@@ -199,8 +195,7 @@ impl Message {
         Some(AckToken::new(self.session, headers))
     }
 
-    /// Returns the violations of the specification that were accepted in this frame. See
-    /// [`Leniency`](super::Leniency).
+    /// Returns the [accepted violations](super::Leniency) of the specification in this frame.
     pub fn deviations(&self) -> impl Iterator<Item = Deviation> {
         self.meta.deviations.iter()
     }

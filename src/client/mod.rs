@@ -47,10 +47,10 @@
 //! | Disconnecting | `reconnect` | `disconnect_timeout`, `max_disconnect_timeout`, heart-beat timeout, `receipt_timeout` |
 //! | Closed | `reconnect` | `close_timeout` |
 //!
-//! ¹ After an UNSUBSCRIBE, the session ignores an ERROR without `receipt-id` whose `message` is
-//! `Subscription not found` or `No subscription found`. RabbitMQ 4 sends one for each message that was
-//! in flight, and one in place of the RECEIPT if it never knew the id. If the connection closes within
-//! `close_timeout` and without another frame, that ERROR is the reason.
+//! ¹ Except RabbitMQ's
+//! ["Subscription not found"](crate::guide::protocol#differences-from-the-specification) after an
+//! UNSUBSCRIBE, which it also sends in place of the RECEIPT if it never knew the id. If the
+//! connection closes within `close_timeout` and without another frame, that ERROR is the reason.
 //!
 //! ² Only after `reconnect`, to [prevent a resubscription](Client::unsubscribe).
 //!
@@ -59,10 +59,9 @@
 //! Messages and receipts arrive while connected or disconnecting. EOF in the middle of a frame is
 //! invalid input.
 //!
-//! The timeouts are in [`Limits`](crate::Limits). Heart-beats and
-//! [`receipt_timeout`](ClientConfig::receipt_timeout) are off by default, and the latter does not
-//! end the session. `close_timeout` also starts in any state when one direction of the transport
-//! ends. If it expires, the transport counts as failed.
+//! The timeouts are in [`Limits`](crate::Limits), except for
+//! [`receipt_timeout`](ClientConfig::receipt_timeout). `close_timeout` also starts in any state
+//! when one direction of the transport ends. If it expires, the transport counts as failed.
 
 #[expect(clippy::module_inception, reason = "the file is named after its type")]
 mod client;

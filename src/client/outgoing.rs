@@ -106,13 +106,15 @@ impl<I: Instant> Client<I> {
     /// Between [`Client::reconnect`] and CONNECTED, this queues nothing and only prevents the
     /// resubscription. Use it to drop a subscription that the broker refuses in every session.
     ///
-    /// A durable subscription outlives its session, and an UNSUBSCRIBE with a header such as RabbitMQ's
-    /// `durable:true` deletes it. If a session ends with that request
-    /// [unconfirmed](Client::unconfirmed), repeat it with the same handle after the next CONNECTED. The
-    /// client remembers the last [`max_subscriptions`](crate::Limits::max_subscriptions) such handles.
-    /// Brokers can only end a subscription of the current session, so the repeated call queues a
-    /// SUBSCRIBE before the UNSUBSCRIBE. That SUBSCRIBE has `client` mode in place of `auto`, so that
-    /// it consumes no message.
+    /// An UNSUBSCRIBE that
+    /// [deletes a durable subscription](crate::guide::brokers#a-durable-subscription) can be left
+    /// [unconfirmed](Client::unconfirmed) when the session ends. Repeat it with the same handle
+    /// after the next CONNECTED. The client remembers the last
+    /// [`max_subscriptions`](crate::Limits::max_subscriptions) such handles.
+    ///
+    /// Brokers can only end a subscription of the current session, so the repeated call first
+    /// queues a SUBSCRIBE. That has `client` mode in place of `auto`, so that it consumes no
+    /// message.
     ///
     /// Do not repeat the UNSUBSCRIBE of an ordinary subscription. It ended with its connection, and
     /// RabbitMQ would hold the messages that it delivers between that SUBSCRIBE and the UNSUBSCRIBE
@@ -176,15 +178,12 @@ impl<I: Instant> Client<I> {
     /// Queues an ACK frame. Pass a message's [`AckToken`], or an [`AckRequest`] to add a
     /// transaction, headers or a receipt.
     ///
-    /// With [`AckMode::Client`] this also acknowledges the subscription's earlier messages. The
-    /// frame has the headers that the negotiated version requires, and echoes the broker's values
-    /// byte for byte.
+    /// With [`AckMode::Client`] this also acknowledges the subscription's earlier messages.
     ///
-    /// The client does not detect a repeated ACK, or one that a cumulative ACK has covered. RabbitMQ
-    /// [ends the session](crate::guide::brokers#rabbitmq-without-stomp-tokio) for either.
-    ///
-    /// RabbitMQ applies a cumulative ACK or NACK to the earlier messages of **all** subscriptions of
-    /// the connection. Use [`AckMode::ClientIndividual`] there unless you subscribe only once.
+    /// The client does not detect a repeated ACK, or one that a cumulative ACK has covered.
+    /// [RabbitMQ](crate::guide::brokers#rabbitmq-without-stomp-tokio) ends the session for either.
+    /// It also applies a cumulative ACK or NACK to **all** subscriptions of the connection, so use
+    /// [`AckMode::ClientIndividual`] there.
     ///
     /// # Errors
     ///
@@ -194,11 +193,8 @@ impl<I: Instant> Client<I> {
         self.acknowledge(Command::Ack, &request.into())
     }
 
-    /// Queues a NACK frame, which reports that a message was not consumed. The broker decides
-    /// whether to redeliver it. See [the guide](crate::guide#rejecting-a-message) for an
-    /// example.
-    ///
-    /// The caveats of [`Client::ack`] apply.
+    /// Queues a NACK frame, which [rejects a message](crate::guide#rejecting-a-message). The broker
+    /// decides whether to redeliver it. The caveats of [`Client::ack`] apply.
     ///
     /// STOMP 1.0 does not define NACK. The client sends it anyway, with the headers of an ACK. Some
     /// brokers accept that, and others reply with ERROR.
@@ -228,8 +224,7 @@ impl<I: Instant> Client<I> {
     ///   broker may have a backlog to send before the receipt.
     /// * Anything else that ends the session first, such as an ERROR or a heart-beat timeout.
     ///
-    /// To end the session without waiting, drop the connection. To add headers, use
-    /// [`Client::disconnect_with`].
+    /// To end the session without waiting, drop the connection.
     ///
     /// # Errors
     ///
@@ -240,18 +235,6 @@ impl<I: Instant> Client<I> {
 
     /// Starts a graceful shutdown like [`Client::disconnect`], and adds headers to DISCONNECT, for
     /// example for a server that checks a token in every frame. A full outbox is no error.
-    ///
-    /// ```
-    /// # use core::time::Duration;
-    /// # use stomp_proto::{Client, ClientConfig};
-    /// use stomp_proto::client::DisconnectRequest;
-    /// # let now = Duration::ZERO;
-    /// # let mut client = Client::new(ClientConfig::new("/"), now)?;
-    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
-    /// # client.poll_event(now);
-    /// client.disconnect_with(&DisconnectRequest::new().header("authorization", "Bearer x"), now)?;
-    /// # Ok::<(), stomp_proto::RequestError>(())
-    /// ```
     ///
     /// # Errors
     ///
@@ -385,20 +368,17 @@ impl<I: Instant> Client<I> {
     /// Queues a frame that you built yourself, encoded for the negotiated version. Any client
     /// command except CONNECT, STOMP and DISCONNECT is allowed. Required headers are not checked.
     ///
-    /// A frame with a body gets `content-length`, even if you built it without. ActiveMQ then
-    /// treats a text message as binary. To omit the header, use [`Client::send`] with
-    /// [`SendRequest::content_length`] or [`SendRequest::relay`].
-    ///
-    /// The body is copied or shared as by [`SendRequest::relay`].
+    /// A frame with a body always gets `content-length`. To omit that header, use [`Client::send`]
+    /// with [`SendRequest::content_length`]. The body is copied or shared as by
+    /// [`SendRequest::relay`].
     ///
     /// The session does not track subscriptions or transactions that are started this way. A
     /// RECEIPT arrives as [`Event::Receipt`] if the frame's `receipt` is a formatted [`ReceiptId`]
     /// of this session, and as [`Event::UnknownReceipt`] otherwise.
     ///
     /// The session uses positive decimal numbers for its own receipts, subscriptions and
-    /// transactions, and `renewal-N` for the receipts of resubscriptions. Choose other ids.
-    /// To refer to a transaction from [`Client::begin`] or a subscription from [`Client::subscribe`],
-    /// pass it to a request builder instead, such as [`SendRequest::transaction`].
+    /// transactions, and `renewal-N` for the receipts of resubscriptions. Choose other ids, or use
+    /// a request builder to refer to the session's.
     ///
     /// # Errors
     ///

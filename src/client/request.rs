@@ -21,11 +21,6 @@ const RELAY_OWNER: Command = Command::Message;
 
 /// A builder for a SEND frame. Pass it to [`Client::send`](super::Client::send).
 ///
-/// ```
-/// use stomp_proto::client::SendRequest;
-/// let request = SendRequest::new("/queue/a").header("content-type", "text/plain").body("hi");
-/// ```
-///
 /// A request borrows its destination and headers. To keep it in a variable, bind a computed value
 /// first:
 ///
@@ -39,10 +34,9 @@ const RELAY_OWNER: Command = Command::Message;
 ///
 /// # Headers that a request owns
 ///
-/// The following headers are reserved for the session, which writes those that the request, the
-/// [`ClientConfig`](super::ClientConfig) and the version call for. Adding one with `header` makes
-/// the request fail with [`UsageError::OwnedHeader`], in every STOMP version. All other headers are
-/// allowed.
+/// The session writes the following headers itself, where they are needed. Adding one with `header`
+/// makes the request fail with [`UsageError::OwnedHeader`], in every STOMP version. All other
+/// headers are allowed.
 ///
 /// | request | headers that it owns |
 /// |---|---|
@@ -108,10 +102,9 @@ impl<'a> SendRequest<'a> {
     /// Creates a request that forwards the destination, headers and body of a SEND or MESSAGE.
     ///
     /// Headers that belong to the frame's own session are omitted: `receipt`, `transaction`,
-    /// `message-id`, `subscription` and `ack`. Others can make a broker
+    /// `message-id`, `subscription` and `ack`. So are [malformed lines](Frame::malformed_headers).
+    /// Others can make a broker
     /// [refuse or discard the copy](crate::guide::brokers#a-forwarded-message-is-refused-or-its-copy-vanishes).
-    ///
-    /// [Malformed header lines](Frame::malformed_headers) are dropped.
     ///
     /// A message keeps its type on ActiveMQ Classic: `content-length` is written if the frame had it,
     /// even for an empty body. Otherwise it is written only if the body is not UTF-8 or contains a NUL.
@@ -120,8 +113,7 @@ impl<'a> SendRequest<'a> {
     /// allocated. A larger one is shared. If the frame comes from a [`Decoder`](crate::codec::Decoder)
     /// instead of a session, call [`Frame::to_compact`] first, because its buffer can have any size.
     ///
-    /// Adjust the result with [`destination`](Self::destination), [`header`](Self::header)
-    /// and [`retain_headers`](Self::retain_headers). Sending fails if it has no destination.
+    /// Sending fails if the frame has no destination and you set none.
     pub fn relay(frame: &'a Frame) -> Self {
         let content_length = match frame.headers().find(name::CONTENT_LENGTH) {
             Some(_) => LengthRule::Always,
@@ -217,14 +209,10 @@ impl<'a> SendRequest<'a> {
 
     /// Requests a receipt that you track yourself, in place of [`receipt`](Self::receipt).
     ///
-    /// The session keeps no record of it, so no limit or timeout applies, and the reply arrives as
-    /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt). Use it if many receipts
-    /// [never arrive](crate::guide::brokers#the-receipt-of-a-send-in-a-transaction-does-not-arrive),
-    /// because tracked ones would add up to
-    /// [`max_pending_receipts`](crate::Limits::max_pending_receipts).
-    ///
-    /// [`Client::unconfirmed`](super::Client::unconfirmed) does not list it, so wait for the reply
-    /// yourself, with a timeout of your own, before you disconnect.
+    /// The session keeps no record of it, so no limit or timeout applies, and
+    /// [`Client::unconfirmed`](super::Client::unconfirmed) does not list it. The reply arrives as
+    /// [`Event::UnknownReceipt`](super::Event::UnknownReceipt). Wait for it before you disconnect,
+    /// with a timeout of your own.
     ///
     /// Sending fails with [`UsageError::ReservedNumber`] if `id` has the form of the session's own
     /// ids: a positive decimal number, optionally preceded by `renewal-`.
@@ -236,7 +224,8 @@ impl<'a> SendRequest<'a> {
     /// Sets whether `content-length` is written. Default: [`ContentLength::Automatic`], except for
     /// a [relayed](Self::relay) frame.
     ///
-    /// ActiveMQ treats a message with this header as binary, and one without it as text.
+    /// The header decides whether
+    /// [JMS gets bytes or text](crate::guide::brokers#jms-gets-bytes-instead-of-text).
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
         self.content_length = LengthRule::Chosen(content_length);
         self
@@ -311,11 +300,6 @@ impl fmt::Debug for SendRequest<'_> {
 }
 
 /// A builder for a SUBSCRIBE frame. Pass it to [`Client::subscribe`](super::Client::subscribe).
-///
-/// ```
-/// use stomp_proto::client::{AckMode, SubscribeRequest};
-/// let request = SubscribeRequest::new("/queue/a").ack_mode(AckMode::ClientIndividual);
-/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct SubscribeRequest<'a> {
@@ -358,15 +342,13 @@ impl<'a> SubscribeRequest<'a> {
         }
     }
 
-    /// Sets the subscription's `id`. Default: a generated number. A durable subscription needs a
-    /// fixed id; on RabbitMQ and stomp-broker, follow
-    /// [its recipe](crate::guide::brokers#a-durable-subscription).
+    /// Sets the subscription's `id`. Default: a generated number. A
+    /// [durable subscription](crate::guide::brokers#a-durable-subscription) needs a fixed id. On
+    /// RabbitMQ, use
+    /// [no backslash](crate::guide::brokers#a-backslash-ends-the-session-or-changes-a-value) in it.
     ///
-    /// Do not reuse an id with a different ack mode in the same session. A late message would follow
-    /// the new mode, and lack a token or have its ACK rejected.
-    ///
-    /// Use [no backslash](crate::guide::brokers#a-backslash-ends-the-session-or-changes-a-value) in an
-    /// id, because RabbitMQ's messages then cannot be acknowledged.
+    /// Do not reuse an id with a different ack mode in the same session. A late message would
+    /// follow the new mode, and lack a token or have its ACK rejected.
     pub fn id(mut self, id: &'a str) -> Self {
         self.id = Some(id);
         self

@@ -13,8 +13,7 @@ impl<I: Instant> Client<I> {
     /// Queues a BEGIN frame and returns the new transaction.
     ///
     /// Attach it to [`SendRequest`]s and [`AckRequest`]s, then [commit](Client::commit) or
-    /// [abort](Client::abort) it. To add headers or a receipt, use [`Client::begin_with`]. See
-    /// [the guide](crate::guide#transactions) for an example.
+    /// [abort](Client::abort) it. The [tutorial](crate::guide#transactions) has an example.
     ///
     /// # Errors
     ///
@@ -25,18 +24,6 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues a BEGIN frame with headers or a receipt, and returns the new transaction.
-    ///
-    /// ```
-    /// # use core::time::Duration;
-    /// # use stomp_proto::{Client, ClientConfig};
-    /// use stomp_proto::client::BeginTransaction;
-    /// # let mut client = Client::new(ClientConfig::new("/"), Duration::ZERO)?;
-    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
-    /// # client.poll_event(Duration::ZERO);
-    /// let receipt = client.next_receipt();
-    /// let transaction = client.begin_with(&BeginTransaction::new().receipt(receipt))?;
-    /// # Ok::<(), stomp_proto::RequestError>(())
-    /// ```
     ///
     /// # Errors
     ///
@@ -73,16 +60,15 @@ impl<I: Instant> Client<I> {
     }
 
     /// Queues a COMMIT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
-    /// [receipt](EndTransaction::receipt). See [the guide](crate::guide#transactions) for
-    /// an example.
+    /// [receipt](EndTransaction::receipt).
     ///
     /// # Errors
     ///
     /// Fails like [`Client::send`], except that a full outbox is no error. The error contains the
     /// transaction, so that you can retry.
     ///
-    /// A transaction from before [`Client::reconnect`] stays [stale](crate::UsageError::Stale), and
-    /// the broker has discarded its SENDs. If it answers a message that the broker will redeliver,
+    /// A transaction from before [`Client::reconnect`] is [stale](crate::UsageError::Stale), and
+    /// the broker has discarded its SENDs. If it handled a message that the broker will redeliver,
     /// wait for that message. Otherwise repeat it from `begin`, without its stale ACKs.
     pub fn commit<'a>(
         &mut self,

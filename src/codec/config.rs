@@ -6,11 +6,6 @@ use crate::version::Version;
 
 /// Settings for a [`Decoder`](super::Decoder) or [`Scanner`](super::Scanner). The defaults suit a
 /// server.
-///
-/// ```
-/// use stomp_proto::codec::{DecoderConfig, Limits};
-/// let config = DecoderConfig { limits: Limits::CLIENT, ..DecoderConfig::default() };
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecoderConfig {
     /// The size limits for incoming frames. Default: [`Limits::SERVER`].

@@ -8,8 +8,6 @@ use crate::version::Version;
 
 /// The error returned when incoming bytes are malformed or exceed a limit.
 ///
-/// It is fatal: the decoder returns the same error from every later call.
-///
 /// `Display` reports the problem and its location: `header line 3 (destination) is not UTF-8 at
 /// byte 41 (stream offset 512)`. It is safe to log, because it repeats none of the input except
 /// standard header names.
@@ -295,7 +293,7 @@ impl From<EncodeError> for std::io::Error {
 pub enum Position {
     /// The byte is in the command line, or in a line ending between frames.
     CommandLine {
-        /// The position of the byte in its line, starting at 1.
+        /// The position of the byte in its line.
         byte: usize,
     },
     /// The byte is in a header line, or in the empty line after the headers.
@@ -305,12 +303,12 @@ pub enum Position {
         /// The header's name, if it is a [standard one](crate::frame::name). Other names are
         /// withheld, because they could be the rest of a passcode that contains a line break.
         name: Option<&'static str>,
-        /// The position of the byte in its line, starting at 1.
+        /// The position of the byte in its line.
         byte: usize,
     },
     /// The byte is in the frame's body.
     Body {
-        /// The position of the byte in the body, starting at 1.
+        /// The position of the byte in the body.
         byte: usize,
     },
 }

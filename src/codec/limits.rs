@@ -27,11 +27,9 @@ pub struct Limits {
     /// Default: 64 KiB for a server, 1 MiB for a client. Values above 16 MiB are treated as 16 MiB.
     #[doc(alias = "max_header_size")]
     pub max_head_len: usize,
-    /// The maximum size in bytes of a frame's command and headers, and separately of its body,
-    /// before a version is negotiated.
-    ///
-    /// The body of an ERROR is limited by [`max_body_len`](Self::max_body_len) instead, because it
-    /// may explain why the login failed.
+    /// The maximum size in bytes of a frame's head, and separately of its body, before a version is
+    /// negotiated. The body of an ERROR is limited by [`max_body_len`](Self::max_body_len) instead,
+    /// because it may explain why the login failed.
     ///
     /// Default: 16 KiB for a server, which fits an access token; 64 KiB for a client, because an
     /// ERROR may have a long `message` header.
@@ -54,8 +52,8 @@ pub struct Limits {
     /// exceed the limit. Default: 64 KiB.
     pub max_inbox_len: usize,
     /// The number of outgoing bytes that may wait to be written. Beyond it, requests and deliveries
-    /// are refused, and a server stops reading frames. The frame that crosses the limit is accepted.
-    /// Default: 16 MiB.
+    /// are refused, and a server stops decoding frames. The frame that crosses the limit is
+    /// accepted. Default: 16 MiB.
     ///
     /// On a 32-bit target, values of 1 GiB or more are treated as one byte less than 1 GiB.
     pub max_outbox_len: usize,

@@ -40,15 +40,9 @@
 //!
 //! To borrow frames from a buffer of your own, use a [`Scanner`].
 //!
-//! Decoding guarantees:
-//!
-//! * The items, and the error with its offset, do not depend on how the bytes are split into reads.
-//! * The cost is linear in the number of bytes, even for reads of single bytes.
-//! * Memory grows only as bytes arrive. At most one frame within the [`Limits`] and one read are
-//!   buffered; the capacity of the buffer may be up to four times that.
-//! * No input panics.
-//! * All items before an error are returned first. After an error every call returns the same
-//!   error.
+//! Decoding takes linear time and never panics. The items, and an error's offset, do not depend on
+//! how the bytes are split into reads. At most one frame within the [`Limits`] and one read are
+//! buffered, in a buffer of up to four times that size.
 //!
 //! # Encoding
 //!

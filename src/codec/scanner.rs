@@ -383,10 +383,8 @@ impl Scanner {
 }
 
 impl Default for Scanner {
-    /// Creates a scanner with [`DecoderConfig::default`], whose version has not been negotiated yet.
-    ///
-    /// Until you call [`set_version`](Self::set_version), it unescapes nothing, and rejects a body
-    /// of more than 16 KiB in any frame but ERROR.
+    /// Creates a scanner with [`DecoderConfig::default`]. Until you call
+    /// [`set_version`](Self::set_version), it accepts only the small frames of a handshake.
     fn default() -> Self {
         Self::new(DecoderConfig::default())
     }

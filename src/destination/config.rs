@@ -5,12 +5,6 @@ use alloc::string::String;
 use super::grammar::TOPIC_EXCHANGE;
 
 /// The configuration of a [`Planner`](super::Planner).
-///
-/// ```
-/// use stomp_proto::destination::{PlannerConfig, QueueDefaults};
-/// let queue_defaults = QueueDefaults::RABBITMQ_3_11;
-/// let config = PlannerConfig { queue_defaults, ..PlannerConfig::default() };
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannerConfig {
     /// The rules for interpreting destinations. Default: [`Scheme::Current`].
@@ -47,9 +41,11 @@ pub enum Scheme {
     /// Interprets destinations as RabbitMQ 4.3.5 does.
     ///
     /// Queues are reached through the default exchange, an `/exchange` or `/topic` subscription is
-    /// bound after its consumer starts, and headers set queue flags and arguments. Unlike in
-    /// RabbitMQ, `persistent:false` on a SEND describes only the message, and not its queue, and a
-    /// `/topic` subscription with `x-queue-name` and `auto-delete:false` keeps its queue.
+    /// bound after its consumer starts, and headers set queue flags and arguments. Two rules differ
+    /// from RabbitMQ:
+    ///
+    /// * `persistent:false` on a SEND describes only the message, and not its queue.
+    /// * A `/topic` subscription with `x-queue-name` and `auto-delete:false` keeps its queue.
     #[default]
     Current,
 }

@@ -156,17 +156,17 @@ impl fmt::Display for Destination<'_> {
 /// The variant of a [`Destination`], without its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// An `/exchange` destination; see [`Destination::Exchange`].
+    /// An `/exchange` destination.
     Exchange,
-    /// A `/queue` destination or a plain name; see [`Destination::Queue`].
+    /// A `/queue` destination, or a plain name.
     Queue,
-    /// A `/topic` destination; see [`Destination::Topic`].
+    /// A `/topic` destination.
     Topic,
-    /// An `/amq/queue` destination; see [`Destination::AmqQueue`].
+    /// An `/amq/queue` destination.
     AmqQueue,
-    /// A `/reply-queue` destination; see [`Destination::ReplyQueue`].
+    /// A `/reply-queue` destination.
     ReplyQueue,
-    /// A `/temp-queue` destination; see [`Destination::TempQueue`].
+    /// A `/temp-queue` destination.
     TempQueue,
 }
 

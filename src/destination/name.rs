@@ -9,7 +9,8 @@ pub const AUTO_DELETE: &str = "auto-delete";
 pub const DURABLE: &str = "durable";
 /// `exclusive`: whether only the connection that declared a queue may use it.
 pub const EXCLUSIVE: &str = "exclusive";
-/// `persistent`: an alias of [`DURABLE`]. In SEND and MESSAGE it is also the delivery mode.
+/// `persistent`: the delivery mode in SEND and MESSAGE. It is also an alias of [`DURABLE`], except
+/// for `false` in a SEND: see [`Scheme::Current`](super::Scheme::Current).
 pub const PERSISTENT: &str = "persistent";
 /// `prefetch-count`: how many unacknowledged messages a consumer may have.
 pub const PREFETCH_COUNT: &str = "prefetch-count";

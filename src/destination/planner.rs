@@ -67,7 +67,7 @@ impl Planner {
     /// # Errors
     ///
     /// Fails if the destination or another header is missing or invalid, the subscription already
-    /// exists, or a limit is reached. The planner is then unchanged.
+    /// exists, or a limit is reached.
     pub fn subscribe(
         &mut self,
         headers: Headers<'_>,
@@ -109,7 +109,7 @@ impl Planner {
     /// # Errors
     ///
     /// Fails if the destination is missing, a header is invalid or not allowed, or a limit is
-    /// reached. The planner is then unchanged.
+    /// reached.
     pub fn send<'a>(
         &mut self,
         headers: Headers<'a>,
@@ -130,7 +130,6 @@ impl Planner {
     /// # Errors
     ///
     /// Fails if the frame does not identify an active subscription, or is durable and has no `id`.
-    /// The planner is then unchanged.
     pub fn unsubscribe(&mut self, headers: Headers<'_>) -> Result<Vec<Action<'static>>, PlanError> {
         let is_durable = match self.config.scheme {
             Scheme::Original => false,

@@ -88,9 +88,8 @@ impl<T> Link<T> {
     /// Returns `true` if the last step found the session ending, for example after EOF, an I/O
     /// error or a timeout.
     ///
-    /// The frames that arrived before the end are still in the inbox, and `Closed` comes after their
-    /// events. If you have paused events because you cannot handle them yet, stay paused until you
-    /// can: the session keeps the frames. To discard them instead, drop the session.
+    /// The frames that arrived before the end stay in the inbox until you poll their events, and
+    /// `Closed` follows them. To discard them instead, drop the session.
     pub fn is_ending(&self) -> bool {
         self.is_ending
     }

@@ -83,8 +83,7 @@ pub use self::schedule::{Activity, Next};
 pub use self::transport::{Received, Transport};
 use crate::session::Session;
 
-/// Drives a session over a [`Transport`], without a runtime, timer or clock of its own. See the
-/// [guide](crate::guide::drivers#other-runtimes) for an example.
+/// Drives a session over a [`Transport`], without a runtime, timer or clock of its own.
 ///
 /// The driver reads, writes and sends heart-beats only while you poll it, and wakes only the task
 /// that polled it last. If two tasks share a driver, poll with
@@ -114,8 +113,8 @@ impl<S: Session, T: Transport> Driver<S, T> {
     /// Polls for the [next event](Self::poll_event) or for outgoing work, such as a channel's next
     /// item.
     ///
-    /// `work` is polled only while the session is connected and little output is waiting, so a slow
-    /// peer [slows the source down](self#back-pressure). Events and work cannot starve each other.
+    /// `work` is subject to [back-pressure](self#back-pressure). Events and work cannot starve each
+    /// other.
     ///
     /// A server also polls `work` while a client that is leaving waits for receipts. It can then
     /// still `confirm`, but `deliver` fails with [`Ended`](crate::RequestError::Ended). That is no
@@ -131,10 +130,9 @@ impl<S: Session, T: Transport> Driver<S, T> {
 
     /// Polls like [`poll_event_or`](Self::poll_event_or), but takes no events if `is_paused`.
     ///
-    /// Pause while you cannot handle another event, to [slow the peer down](self#back-pressure).
-    /// The pause applies to this call only. A connection that ends is reported as
-    /// [`Activity::Ending`] as soon as a read, a write or a timeout shows it. While the inbox is
-    /// full, only a write can.
+    /// The [pause](self#slowing-the-peer-down) applies to this call only. A connection that ends is
+    /// reported as [`Activity::Ending`] as soon as a read, a write or a timeout shows it. While the
+    /// inbox is full, only a write can.
     pub fn poll_activity<W>(
         &mut self,
         cx: &mut Context<'_>,
@@ -180,10 +178,8 @@ impl<S: Session, T: Transport> Driver<S, T> {
         self.link.transport_mut()
     }
 
-    /// Returns the connection's I/O error, which explains
+    /// Returns the connection's [I/O error](Link::error), which explains
     /// [`CloseReason::Lost`](crate::CloseReason::Lost).
-    ///
-    /// It is `None` once the session has ended with `Disconnected` or `Unconfirmed`.
     pub fn error(&self) -> Option<&io::Error> {
         self.link.error()
     }

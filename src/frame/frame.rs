@@ -218,9 +218,7 @@ pub(crate) use frame_access;
 
 /// A STOMP frame that borrows from a read buffer or from a [`Frame`].
 ///
-/// `Debug` redacts the values of `login`, `passcode` and `authorization`, and of all custom headers
-/// in CONNECT, STOMP and CONNECTED. It truncates the body to 64 bytes, and shows the number of
-/// [malformed lines](Self::malformed_headers) if there are any.
+/// `Debug` redacts the same values as that of a [`Frame`].
 #[derive(Clone, Copy)]
 pub struct FrameRef<'a> {
     headers: Headers<'a>,
@@ -258,10 +256,7 @@ impl<'a> FrameRef<'a> {
         self.body
     }
 
-    /// Returns the raw bytes of each malformed header line, without its line ending.
-    ///
-    /// Only frames decoded with [`MalformedHeader::Keep`](crate::codec::MalformedHeader::Keep) can
-    /// have such lines.
+    /// Returns the raw bytes of each [malformed header line](Frame::malformed_headers).
     pub fn malformed_headers(self) -> impl Iterator<Item = &'a [u8]> {
         self.headers.malformed()
     }

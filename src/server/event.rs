@@ -20,29 +20,30 @@ use super::Server;
 
 /// An event returned by [`Server::poll_event`](super::Server::poll_event).
 ///
-/// Each request has a responder, which you must use to answer it. The enum is exhaustive so that no
-/// request can be overlooked.
+/// [Answer each request](crate::guide::server#responding-to-events) by passing its responder to
+/// [`Server::confirm`] or [`Server::fail`], or for CONNECT to [`Server::accept`]. The enum is
+/// exhaustive so that no request can be overlooked.
 #[derive(Debug)]
 pub enum Event<T> {
     /// The client asks to connect. No further frames are read until you answer.
     Connect {
         /// The CONNECT or STOMP frame.
         frame: ConnectFrame,
-        /// The token for answering CONNECT with [`Server::accept`] or [`Server::fail`].
+        /// The token for [`Server::accept`] or [`Server::fail`].
         responder: ConnectResponder,
     },
     /// The client sent a message outside a transaction.
     Send {
-        /// The SEND frame, with the destination and body.
+        /// The SEND frame.
         frame: SendFrame,
-        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
+        /// The token for your answer.
         responder: Responder,
     },
     /// The client asks to subscribe. You can deliver to the subscription once you confirm it.
     Subscribe {
         /// The SUBSCRIBE frame, with the new subscription's id.
         frame: SubscribeFrame,
-        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
+        /// The token for your answer.
         responder: Responder,
     },
     /// The client ended a subscription, which accepts no more deliveries.
@@ -54,7 +55,7 @@ pub enum Event<T> {
     Unsubscribe {
         /// The UNSUBSCRIBE frame, with the subscription's id.
         frame: UnsubscribeFrame,
-        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
+        /// The token for your answer.
         responder: Responder,
     },
     /// The client acknowledged messages, and the session no longer tracks them.
@@ -63,7 +64,7 @@ pub enum Event<T> {
         frame: AckFrame,
         /// The acknowledged deliveries, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
-        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
+        /// The token for your answer.
         responder: Responder,
     },
     /// The client did not consume these messages, and the session no longer tracks them. You decide
@@ -73,7 +74,7 @@ pub enum Event<T> {
         frame: AckFrame,
         /// The returned deliveries, oldest first.
         deliveries: Vec<UnackedDelivery<T>>,
-        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
+        /// The token for your answer.
         responder: Responder,
     },
     /// The client committed a transaction, whose operations you should apply atomically. The
@@ -83,12 +84,11 @@ pub enum Event<T> {
         transaction: SharedStr,
         /// The transaction's operations, in the order they were received.
         operations: Vec<TransactionOperation<T>>,
-        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`].
+        /// The token for your answer.
         responder: Responder,
     },
-    /// The client aborted a transaction whose ACK or NACK kept deliveries from [`Server::release`]. Call
-    /// that again to take them back. Until then they stay in the session, and [`Event::Closed`] returns
-    /// them.
+    /// The client aborted a transaction that had kept deliveries from [`Server::release`]. Call
+    /// `release` again to take them back. Otherwise [`Event::Closed`] returns them.
     Releasable {
         /// The subscription of those deliveries, which has ended.
         subscription: SubscriptionId,
@@ -98,8 +98,7 @@ pub enum Event<T> {
     Disconnect {
         /// The DISCONNECT frame.
         frame: DisconnectFrame,
-        /// The token for answering the request with [`Server::confirm`] or [`Server::fail`]. Either
-        /// ends the session.
+        /// The token for your answer, which ends the session.
         responder: Responder,
     },
     /// The session has ended. This is the last event.
@@ -231,9 +230,8 @@ impl SendFrame {
     }
 }
 
-/// A validated SUBSCRIBE frame. On 1.1 and 1.2 it has an `id` that no other active subscription
-/// uses. On 1.2, `id` can be absent if the server
-/// [accepts that](super::Dialect::missing_subscription_id).
+/// A validated SUBSCRIBE frame. Its `id`, [if it has one](super::Dialect::missing_subscription_id),
+/// is not that of another active subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscribeFrame {
     pub(super) frame: Frame,

@@ -60,12 +60,9 @@
 //! of a frame is invalid input.
 //!
 //! The timeouts are in [`Limits`](crate::Limits), except for
-//! [`write_timeout`](ServerConfig::write_timeout), which runs only while output is blocked.
-//! [`strict_write_timeout`](ServerConfig::strict_write_timeout) is a variant of it that also closes a
-//! client that keeps sending heart-beats. Heart-beats run if both ends agreed to them. `close_timeout`
-//! also starts when one direction of the transport ends, in any state. A client may close its sending
-//! direction and still wait for its receipts. You then have `close_timeout` to
-//! [confirm or fail its last requests](Responder#late-answers).
+//! [`write_timeout`](ServerConfig::write_timeout). `close_timeout` also starts in any state when
+//! one direction of the transport ends, and limits the wait for your
+//! [late answers](Responder#late-answers).
 
 mod config;
 mod deliveries;

@@ -114,8 +114,7 @@ impl<I: Instant, T> Server<I, T> {
     /// in every STOMP version, and [`Event::Closed`](super::Event::Closed) reports
     /// [`CloseReason::Failed`] with the `message`.
     ///
-    /// **Requests that have arrived but were not polled yet are discarded.** So do not call this
-    /// because [`deliver`](Self::deliver) failed with [`RequestError::Ended`].
+    /// **Requests that have arrived but were not polled yet are discarded.**
     ///
     /// Does nothing if the session has ended or the responder belongs to another session.
     pub fn fail(&mut self, responder: impl Into<Option<Responder>>, response: &ErrorResponse) {
@@ -174,13 +173,12 @@ impl<I: Instant, T> Server<I, T> {
 
     /// Queues a MESSAGE frame for a confirmed subscription.
     ///
-    /// `value` is your own data for this delivery, such as a queue position. In `auto` mode it is
-    /// returned immediately. Otherwise the session keeps it until the delivery is settled or the
-    /// session ends.
+    /// `value` is your own data for this delivery, such as a queue position. It
+    /// [comes back exactly once](crate::guide::server#where-values-come-back).
     ///
     /// A full outbox blocks the client's requests, so after a write, poll events before you deliver
-    /// again. If too many messages are unacknowledged, only polling events frees capacity, so do not
-    /// pause them for that.
+    /// again. If too many messages are unacknowledged, keep polling events too, because that is how
+    /// their ACKs arrive.
     ///
     /// # Errors
     ///

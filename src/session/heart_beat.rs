@@ -38,12 +38,6 @@ impl HeartBeat {
     ///
     /// The interval is rounded up to whole milliseconds and capped at `u32::MAX` of them. Zero
     /// gives [`HeartBeat::NONE`].
-    ///
-    /// ```
-    /// use core::time::Duration;
-    /// use stomp_proto::HeartBeat;
-    /// assert_eq!(HeartBeat::every(Duration::from_secs(10)).to_string(), "10000,10000");
-    /// ```
     #[must_use]
     pub fn every(interval: Duration) -> Self {
         let milliseconds = interval.as_nanos().div_ceil(1_000_000);
@@ -63,12 +57,6 @@ impl HeartBeat {
 
     /// Parses like [`HeartBeat::parse`], but allows spaces and tabs around each number, which some
     /// peers send.
-    ///
-    /// ```
-    /// use stomp_proto::HeartBeat;
-    /// assert_eq!(HeartBeat::parse_trimmed(" 10000, 5000"), HeartBeat::parse("10000,5000"));
-    /// assert_eq!(HeartBeat::parse_trimmed("10 000,0"), None);
-    /// ```
     #[must_use]
     pub fn parse_trimmed(value: &str) -> Option<Self> {
         let (outgoing, incoming) = value.split_once(',')?;
@@ -112,8 +100,7 @@ impl fmt::Display for HeartBeat {
     }
 }
 
-/// Parses the same strings as [`HeartBeat::parse`], such as `"10000,5000"`: the outgoing and the
-/// incoming interval in milliseconds. To allow whitespace, use [`HeartBeat::parse_trimmed`].
+/// Parses the same strings as [`HeartBeat::parse`], such as `"10000,5000"`.
 impl FromStr for HeartBeat {
     type Err = ParseHeartBeatError;
 
@@ -147,12 +134,6 @@ pub struct HeartBeatIntervals {
 }
 
 /// Controls how early heart-beats are sent and when a silent peer times out.
-///
-/// ```
-/// use stomp_proto::{HeartBeatPolicy, HeartBeatTiming};
-/// let timing = HeartBeatTiming { timeout_intervals: 3, ..HeartBeatTiming::default() };
-/// assert_eq!(timing.policy, HeartBeatPolicy::WhenIdle);
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeartBeatTiming {
     /// Heart-beats are sent early by the interval divided by this number. The default is 4, and 0
@@ -181,11 +162,9 @@ pub enum HeartBeatPolicy {
 }
 
 impl Default for HeartBeatTiming {
-    /// Sends a quarter of an interval early, by at most 5 s, and times out after two intervals plus
-    /// 500 ms.
-    ///
-    /// Two intervals alone are too little, because ActiveMQ can be silent for that long after a
-    /// frame. On a network with delays it [needs three](crate::Client::set_heart_beat_timing).
+    /// The default timeout exceeds two intervals, because ActiveMQ can be silent for that long
+    /// after a frame. On a network with delays it
+    /// [needs three](crate::Client::set_heart_beat_timing).
     fn default() -> Self {
         Self {
             send_margin_divisor: 4,

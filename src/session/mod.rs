@@ -59,17 +59,18 @@ pub trait Session: sealed::Sealed + sealed::Driven {
     /// You can call this early or late. The result is valid until you call another method. Only
     /// this method detects timeouts, which [`Session::poll_event`] then reports.
     ///
-    /// A driver that calls after a deadline gets a grace period of 100 ms, because the peer's answer may
-    /// be in the socket. The peer times out if the driver waits until that period ends, and calls within
-    /// another 100 ms. A driver that is later, or that was handling an event instead, gets up to eight
-    /// periods. A call at exactly the deadline, as on a virtual clock, needs none. Time between this call
-    /// and the next poll counts as waiting, even if the driver was busy.
+    /// A driver that calls after a deadline gets a grace period of 100 ms, because the peer's
+    /// answer may be in the socket. The peer times out if the driver waits until that period ends,
+    /// and calls within another 100 ms. A driver that is later, or that was handling an event
+    /// instead, gets up to eight periods. The time from this call to the next poll counts as
+    /// waiting, even if the driver was busy.
     ///
     /// Each grace period lasts at least until the next call. So a driver that polls at a fixed tick
-    /// above 100 ms can find a timeout eight *ticks* late. Wake up at the returned deadline instead.
+    /// above 100 ms can find a timeout eight *ticks* late. Wake up at the returned deadline
+    /// instead.
     ///
-    /// A call that advances the time to exactly the deadline counts as having waited, and gets no
-    /// grace period. This lets a virtual clock jump from one deadline to the next.
+    /// A call that advances the time to exactly the deadline gets no grace period, so that a
+    /// virtual clock can jump from one deadline to the next.
     fn poll_io(&mut self, now: Self::Instant) -> Io<Self::Instant>;
 
     /// Copies bytes received from the peer into the inbox.
@@ -138,27 +139,25 @@ macro_rules! inherent_session_methods {
         }
 
         impl<I: $crate::Instant $(, $parameter)*> $session {
-            /// Returns the next event. See [`Session::poll_event`](crate::Session::poll_event).
+            /// Returns the [next event](crate::Session::poll_event).
             #[inline]
             pub fn poll_event(&mut self, now: I) -> Option<$event> {
                 $crate::Session::poll_event(self, now)
             }
 
-            /// Checks the deadlines and returns what to do next. See
-            /// [`Session::poll_io`](crate::Session::poll_io).
+            /// Checks the deadlines and returns [what to do next](crate::Session::poll_io).
             #[inline]
             pub fn poll_io(&mut self, now: I) -> $crate::Io<I> {
                 $crate::Session::poll_io(self, now)
             }
 
-            /// Copies received bytes into the inbox. See
-            /// [`Session::receive`](crate::Session::receive).
+            /// [Copies received bytes](crate::Session::receive) into the inbox.
             #[inline]
             pub fn receive(&mut self, bytes: &[u8]) {
                 $crate::Session::receive(self, bytes);
             }
 
-            /// Returns the inbox and the outbox. See [`Session::buffers`](crate::Session::buffers).
+            /// Returns the [inbox and the outbox](crate::Session::buffers).
             #[inline]
             pub fn buffers(&mut self) -> (&mut bytes::BytesMut, &mut $crate::Outbox) {
                 $crate::Session::buffers(self)
@@ -170,27 +169,24 @@ macro_rules! inherent_session_methods {
                 $crate::Session::outbox(self)
             }
 
-            /// Reports that the peer closed its sending direction. See
-            /// [`Session::handle_eof`](crate::Session::handle_eof).
+            /// Reports that the peer [closed its sending direction](crate::Session::handle_eof).
             #[inline]
             pub fn handle_eof(&mut self) {
                 $crate::Session::handle_eof(self);
             }
 
-            /// Reports that bytes have arrived which the transport still holds. See
-            /// [`Session::handle_partial_input`](crate::Session::handle_partial_input).
+            /// Reports bytes that
+            /// [the transport still holds](crate::Session::handle_partial_input).
             pub fn handle_partial_input(&mut self) {
                 $crate::Session::handle_partial_input(self);
             }
 
-            /// Reports that a write failed. See
-            /// [`Session::handle_write_failed`](crate::Session::handle_write_failed).
+            /// Reports that [a write failed](crate::Session::handle_write_failed).
             pub fn handle_write_failed(&mut self) {
                 $crate::Session::handle_write_failed(self);
             }
 
-            /// Reports that the connection is unusable. See
-            /// [`Session::handle_lost`](crate::Session::handle_lost).
+            /// Reports that the connection [is unusable](crate::Session::handle_lost).
             #[inline]
             pub fn handle_lost(&mut self) {
                 $crate::Session::handle_lost(self);
@@ -231,9 +227,9 @@ pub(crate) mod sealed {
 ///    between slow events, a backlog delays ACKs and heart-beats, or fills the outbox. If you got no
 ///    event, or the outbox is empty, retry the requests or [deliveries](crate::Server::deliver) that
 ///    need [capacity](crate::Client::has_room).
-/// 2. **Call [`Session::poll_io`].** On [`Io::Wait`], go to step 3. On [`Io::CloseWrite`], flush and
-///    close the sending direction within a timeout of your own, and only then go to step 1. Stop on
-///    [`Io::Finished`], and not at the `Closed` event, so that the last frame reaches the peer.
+/// 2. **Call [`Session::poll_io`].** On [`Io::Wait`], go to step 3. On [`Io::CloseWrite`], flush
+///    and close the sending direction, and only then go to step 1. Stop on [`Io::Finished`], and
+///    not at the `Closed` event, so that the last frame reaches the peer.
 /// 3. **Read, write and flush, without waiting.** If `read` is set, read once and
 ///    [pass on the bytes](Session::receive), [EOF](Session::handle_eof) or
 ///    [error](Session::handle_lost). Read first, because an EOF that is found after DISCONNECT was
@@ -252,8 +248,8 @@ pub(crate) mod sealed {
 ///
 /// It must also follow these rules:
 ///
-/// * **While [events are paused](crate::driver#slowing-the-peer-down), still wait** in step 5, or the
-///   loop spins. Do not pause a client before `Connected`, or it sends no heart-beats.
+/// * **While [events are paused](crate::driver#slowing-the-peer-down), still wait** in step 5, or
+///   the loop spins.
 /// * **With an edge-triggered poller such as mio, read in step 3 even without a notification.**
 ///   Readiness that was reported while `read` was `false` is not reported again.
 /// * **Keep reading after a failed write** or flush, but attempt neither again. Call

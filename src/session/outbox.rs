@@ -13,12 +13,12 @@ use super::utf8::is_utf8;
 /// by the number of bytes written. For a WebSocket, take whole frames with [`Outbox::next_frame`]
 /// or fragments with [`Outbox::next_piece`].
 ///
-/// **Flush the transport after writing.** The session regards bytes as sent when they leave the
-/// outbox.
+/// **Flush the transport after writing**, and follow the other
+/// [rules for drivers](crate::Io#rules-for-drivers).
 ///
 /// **Set `TCP_NODELAY` or use vectored writes.** A body of 1 KiB or more is a separate chunk. If
 /// each chunk gets its own write, Nagle's algorithm can delay the end of every such frame by about
-/// 40 ms. See also the other [rules for drivers](crate::Io#rules-for-drivers).
+/// 40 ms.
 ///
 /// ```
 /// use bytes::Buf;

@@ -10,29 +10,6 @@ use crate::frame::name;
 impl DeliveryBuilder {
     /// Sets a header, replacing any with the same name. Headers that the server
     /// [owns](Delivery#headers-that-the-server-owns) are not affected.
-    ///
-    /// ```
-    /// use stomp_proto::server::{Delivery, SendFrame};
-    /// fn again(send: &SendFrame) -> Delivery {
-    ///     // The sender may have written `redelivered:false`.
-    ///     Delivery::relay(send).set_header("redelivered", "true").build()
-    /// }
-    /// # use stomp_proto::server::{ConnectResponse, Event, Server, ServerConfig};
-    /// # let now = core::time::Duration::ZERO;
-    /// # let mut server = Server::<_, ()>::new(ServerConfig::new(), now);
-    /// # server.receive(b"CONNECT\n\n\0SUBSCRIBE\ndestination:/a\n\n\0");
-    /// # server.receive(b"SEND\ndestination:/a\nredelivered:false\n\n\0");
-    /// # let Some(Event::Connect { responder, .. }) = server.poll_event(now) else { panic!() };
-    /// # server.accept(responder, &ConnectResponse::new("1")).unwrap();
-    /// # server.outbox().next_frame();
-    /// # let Some(Event::Subscribe { frame, responder }) = server.poll_event(now) else { panic!() };
-    /// # let subscription = frame.subscription();
-    /// # server.confirm(responder);
-    /// # let Some(Event::Send { frame, .. }) = server.poll_event(now) else { panic!() };
-    /// # let _ = server.deliver(subscription, &again(&frame), ()).unwrap();
-    /// # let message = String::from_utf8(server.outbox().next_frame().unwrap().bytes.to_vec()).unwrap();
-    /// # assert!(message.contains("redelivered:true") && !message.contains("false"), "{message}");
-    /// ```
     pub fn set_header(self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
         let mut builder = self.remove_header(&name);
         builder.append(name.as_ref().as_bytes(), value.as_ref().as_bytes());

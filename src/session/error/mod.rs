@@ -123,11 +123,9 @@ fn explanation(error: &Frame) -> Cow<'_, str> {
 pub enum ProtocolError {
     /// The input is not a valid STOMP frame.
     ///
-    /// After `Truncated`, the peer has probably stopped in the middle of a frame, so reconnect. For
-    /// a body of only line endings, see
-    /// [`Dialect::blank_body`](crate::server::Dialect::blank_body). Otherwise raise the limit that
-    /// the error names, or fix the sender, whose `content-length` may count characters instead of
-    /// bytes.
+    /// After `Truncated`, the peer has probably stopped in the middle of a frame, so reconnect.
+    /// Otherwise raise the limit that the error names, or fix the sender, whose `content-length`
+    /// may count characters instead of bytes.
     Decode(DecodeError),
     /// The peer speaks a protocol other than STOMP. Check the port and the transport.
     /// `rejected_bytes` returns the first bytes.
@@ -154,9 +152,8 @@ pub enum ProtocolError {
     ///
     /// For MESSAGE without `ack`, see
     /// [`ClientConfig::accept_missing_ack`](crate::ClientConfig::accept_missing_ack). For SUBSCRIBE
-    /// without `id` on 1.2, see
-    /// [`Dialect::missing_subscription_id`](crate::server::Dialect::missing_subscription_id). With
-    /// that setting, an UNSUBSCRIBE without `id` must name the destination of such a subscription.
+    /// or UNSUBSCRIBE without `id`, see
+    /// [`Dialect::missing_subscription_id`](crate::server::Dialect::missing_subscription_id).
     MissingHeader {
         /// The command of the offending frame.
         command: Command,
@@ -204,8 +201,9 @@ pub enum ProtocolError {
     DuplicateTransaction,
     /// A frame referred to a transaction that is not open. It may be from an earlier connection.
     UnknownTransaction,
-    /// ACK or NACK referred to a message that this session never delivered, that is already
-    /// acknowledged, or that was sent in `auto` mode and so needs no acknowledgement.
+    /// ACK or NACK referred to a message that this session never delivered, that was sent in `auto`
+    /// mode, or that another transaction has acknowledged. One that is already settled falls under
+    /// [`Dialect::ack_of_settled`](crate::server::Dialect::ack_of_settled).
     UnknownDelivery,
     /// A 1.2 ACK or NACK used the message's `message-id` instead of its `ack` header.
     ///

@@ -19,10 +19,7 @@ pub enum UsageError {
     ///
     /// Use the method for that header, such as
     /// [`SubscribeRequest::id`](crate::client::SubscribeRequest::id). If there is none, leave the
-    /// header out.
-    ///
-    /// A few servers need the `id`, `message-id` or `subscription` header of another STOMP version
-    /// in ACK and NACK. For those, build the ACK or NACK yourself, and pass it to
+    /// header out, or build the frame yourself for
     /// [`Client::send_frame`](crate::Client::send_frame).
     #[doc(alias = "reserved")]
     OwnedHeader(SharedStr),
@@ -43,11 +40,10 @@ pub enum UsageError {
     /// Drop a stale token, because its message can no longer be acknowledged. For a transaction,
     /// see [`Client::commit`](crate::Client::commit).
     ///
-    /// Clients and servers are numbered by a process-wide atomic counter. On targets without 64-bit
-    /// atomics it wraps after 2<sup>32</sup> of them. Targets without 32-bit atomic
-    /// read-modify-write operations, such as `thumbv6m`, use a heap address instead. There a new
-    /// session may accept a dropped session's tokens and responders, so drop those together with
-    /// their session.
+    /// Sessions are numbered by a process-wide counter, which wraps after 2<sup>32</sup> on targets
+    /// without 64-bit atomics. Targets without compare-and-swap, such as `thumbv6m`, use a heap
+    /// address instead. There a new session may accept a dropped session's tokens and responders,
+    /// so drop those together with their session.
     Stale,
     /// An active subscription already uses this id. Let the client choose the id, and do not
     /// subscribe again after [reconnecting](crate::guide::client#reconnecting).
