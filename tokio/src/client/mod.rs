@@ -194,10 +194,13 @@ impl Client {
     /// * one that is [durable](Subscribe::durable), or has `x-queue-name` or
     ///   `subscription-type:ANYCAST`.
     ///
-    /// Any other, such as a topic, uses [`AckMode::Auto`](crate::AckMode::Auto). So does one with
-    /// `auto-delete:true`, `exclusive:true` or `subscription-type:MULTICAST`, whose backlog ends with
-    /// the session. For `/exchange/…`, `exclusive:true` is the default. If the server ignores the mode,
-    /// the subscription works as in `auto` mode.
+    /// Any other, such as a topic, uses [`AckMode::Auto`](crate::AckMode::Auto). So does one whose
+    /// backlog ends with the session:
+    ///
+    /// * with `auto-delete:true` or `exclusive:true`, which is the default for `/exchange/…`;
+    /// * with `subscription-type:MULTICAST`, unless it is durable or its name has `::`.
+    ///
+    /// If the server ignores the mode, the subscription works as in `auto` mode.
     pub fn subscribe(&self, destination: impl Into<String>) -> Subscribe<'_> {
         self.losses.arm_with_clones(&self.shared.signals);
         Subscribe::new(&self.shared, destination.into())

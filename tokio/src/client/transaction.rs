@@ -104,9 +104,9 @@ impl Transaction {
     ///
     /// # Errors
     ///
-    /// Those of [`Message::ack`]. Also [`Error::ConnectionLost`] if the transaction's session has
-    /// ended, and [`Error::Stale`] if another client received the message or another open
-    /// transaction settles it.
+    /// Those of [`Message::ack`], also in the default mode. It returns [`Error::ConnectionLost`] if
+    /// the transaction's session has ended, and [`Error::Stale`] if another client received the
+    /// message.
     pub async fn ack(&self, message: &Message) -> Result<(), Error> {
         self.settle(message, Verdict::Ack, &[]).await
     }
@@ -139,8 +139,8 @@ impl Transaction {
     /// Commits the transaction, and waits until the broker has confirmed COMMIT and every message
     /// in it that [asks for a receipt](TransactionSend::receipt), as all do by default.
     ///
-    /// If [receipts are off](crate::Config::receipts), `Ok` only means that COMMIT is queued. If
-    /// the future is dropped after its first poll, the commit continues.
+    /// If [receipts are off](crate::Config::receipts) and no message asks for one, `Ok` only means
+    /// that COMMIT is queued. If the future is dropped after its first poll, the commit continues.
     ///
     /// # Errors
     ///

@@ -26,9 +26,12 @@ pub(crate) const KEPT_MESSAGES_WARNING: &str = "in `client-individual` mode Acti
 
 /// Identifies a server product, so that the client can adapt to its behaviour.
 ///
-/// The client detects the profile from each CONNECTED frame and reports it in
-/// [`State::profile`](crate::State::profile). Set it with [`Config::profile`](crate::Config::profile) for
-/// Spring, and for an Artemis that hides its `server` header.
+/// The client detects it from each CONNECTED frame, and reports it in
+/// [`State::profile`](crate::State::profile). Spring, and an Artemis that hides its `server`
+/// header, need [`Config::profile`](crate::Config::profile).
+///
+/// On RabbitMQ, ActiveMQ and Artemis, the client sends no ACK after UNSUBSCRIBE, because it would
+/// have no effect. The variants list the other adaptations, and
 /// [Real brokers](crate::guide::brokers) has what is left to you.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -39,17 +42,22 @@ pub enum Profile {
     /// RabbitMQ, also with `stomp.hide_server_info`. The client:
     ///
     /// * sends no SUBSCRIBE for a `/temp-queue/`, because the `reply-to` header opens it;
+    /// * omits [`persistent:false`](crate::Send::persistent), which would make the queue exclusive;
     /// * [emulates](crate::Subscribe::ack_mode) `client` mode;
     /// * sets a [prefetch](crate::Subscribe::prefetch) whenever it acknowledges;
     /// * [holds a transaction's acknowledgements](crate::Transaction::ack);
     /// * [returns untaken messages](crate::Subscription#returned-messages) when it unsubscribes;
-    /// * sends heart-beats instead of WebSocket pings, while it expects the broker's.
+    /// * sends heart-beats instead of WebSocket pings, while it expects the broker's;
+    /// * counts
+    ///   [repeated closes of a WebSocket](crate::guide::brokers#a-websocket-closes-without-an-error)
+    ///   as the refusal of a subscription.
     RabbitMq,
     /// ActiveMQ Classic. The client:
     ///
     /// * deactivates a durable subscription before it deletes it;
     /// * times out after three heart-beat intervals instead of two;
     /// * acknowledges TCP data early on Linux and Android, which avoids pauses of 40 ms;
+    /// * sends COMMIT only after the transaction's messages are confirmed;
     /// * aborts a transaction whose ACK the broker would lose;
     /// * [refuses](crate::Undeliverable) a binary body over WebSocket;
     /// * adds a suffix to a [reused subscription id](crate::Subscribe::id).
@@ -60,7 +68,8 @@ pub enum Profile {
     /// * translates the scheme of a JMS `reply-to`, such as `queue://`;
     /// * converts a prefetch count to 1 KiB per message;
     /// * refuses a [`nack`](crate::Message::nack) that would delete the message;
-    /// * reuses transaction ids, and writes [their acknowledgements](crate::Transaction::ack) after the commit;
+    /// * reuses transaction ids, because the broker keeps memory for each;
+    /// * writes a [transaction's acknowledgements](crate::Transaction::ack) after the commit;
     /// * sends a heart-beat every 20 s if none are negotiated;
     /// * splits WebSocket messages at 64,000 bytes;
     /// * adds a suffix to a [reused subscription id](crate::Subscribe::id).
@@ -71,14 +80,19 @@ pub enum Profile {
     /// * requests no [receipts](crate::Config::receipts) from Spring itself;
     /// * adapts to a relay's broker, and [requires](crate::SendError::NoReceipt) its receipts for messages to `/queue/`,
     ///   `/topic/`, `/exchange/` and `/amq/queue/`;
+    /// * sends COMMIT to a relay's Artemis only after the transaction's messages are confirmed;
     /// * accepts a MESSAGE without an `ack` header;
+    /// * times out after three heart-beat intervals instead of two;
     /// * sends heart-beats even while it is busy;
     /// * splits WebSocket messages at 8,000 bytes;
-    /// * adds `content-type:application/octet-stream` to a [binary body](crate::guide::brokers#binary-bodies) without a
-    ///   type, if the destination's whole first segment is `topic`, `queue`, `user`, `exchange`, `amq`, `temp-queue`,
-    ///   `reply-queue` or `remote-temp-queue`.
+    /// * adds `content-type:application/octet-stream` to a
+    ///   [binary body](crate::guide::brokers#binary-bodies) without a type, if the destination's
+    ///   first segment is `topic`, `queue`, `user`, `exchange`, `amq`, `temp-queue`, `reply-queue`
+    ///   or `remote-temp-queue`;
+    /// * [refuses](crate::Undeliverable) such a body with another type, unless there is a relay.
     Spring,
-    /// The `stomp-broker` crate, which has RabbitMQ's destinations.
+    /// The `stomp-broker` crate. The client handles `/temp-queue/`, the prefetch and untaken
+    /// messages as on [RabbitMQ](Self::RabbitMq).
     StompBroker,
 }
 

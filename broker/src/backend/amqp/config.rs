@@ -33,8 +33,9 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// flight. With glibc, the allocator in the binary's `allocator.rs` nearly halves the memory of an idle
 /// session.
 ///
-/// The `destination` of a SEND travels in the AMQP header `x-stomp-destination`. STOMP clients
-/// cannot set that header, and it is ignored unless it matches the route that the message took.
+/// If the `destination` of a SEND cannot be derived from its route, it travels in the AMQP header
+/// `x-stomp-destination`. STOMP clients cannot set that header, and it is ignored unless it matches
+/// the route.
 ///
 /// # Requeueing
 ///
