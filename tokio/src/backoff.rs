@@ -4,11 +4,14 @@ use core::time::Duration;
 
 /// Configures the exponential back-off between connection attempts.
 ///
-/// Each delay is twice the previous one, less a random part of up to half, so that clients do not all
-/// reconnect at once. The delay starts again from `first` after a session that lasted for `longest`, or in
-/// which the broker confirmed or rejected a call. A delivered message has the same effect, except after three
-/// sessions in a row that lasted less than 5 s, because the message may be what ends them. On Spring, a refusal
-/// that makes subscriptions start to [take turns](crate::Config::resubscribe_timeout) counts as a rejection.
+/// Each delay is twice the previous one, less a random part of up to half, so that clients do not
+/// all reconnect at once. The delay starts again from `first` after a session:
+///
+/// * that lasted for `longest`;
+/// * in which the broker confirmed or rejected a call, or Spring's refusal made subscriptions start
+///   to [take turns](crate::Config::resubscribe_timeout);
+/// * that delivered a message. This does not apply after three sessions in a row of less than 5 s,
+///   because the message may be what ends them.
 ///
 /// The delays between the [retries of a refused subscription](crate::Config::resubscribe_timeout) have the
 /// same bounds, but each is four times the previous one and has no random part.

@@ -30,15 +30,11 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 /// its methods. A handler that takes longer than the heart-beat interval should run in another
 /// task. The runtime must have its timer enabled.
 ///
-/// A gateway pauses one connection's events while the other has no capacity, with
-/// [`next_activity`](Self::next_activity). See the rules for [back-pressure](driver#back-pressure).
-///
 /// # One waker
 ///
-/// Every `poll_` method both reads and writes, and only the waker of the latest call is woken. If two
-/// tasks share a driver, as the halves of a split `Stream` and `Sink` do, one flush leaves the reader
-/// asleep for ever. Poll with a waker that wakes both, as in stomp-proto's guide
-/// [Inside your own library](https://docs.rs/stomp-proto/latest/stomp_proto/guide/drivers/#one-waker).
+/// Every `poll_` method both reads and writes, and only the waker of the latest call is woken. If
+/// two tasks share a driver, poll with
+/// [a waker that wakes both](https://docs.rs/stomp-proto/latest/stomp_proto/guide/drivers/#one-waker).
 ///
 /// # Examples
 ///
@@ -171,8 +167,7 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     ///
     /// # Cancel safety
     ///
-    /// **`work` must be cancel safe**, because it is dropped whenever another activity comes first.
-    /// Then this method is cancel safe too. See [`next_event_or`](Self::next_event_or).
+    /// As for [`next_event_or`](Self::next_event_or), **`work` must be cancel safe**.
     pub async fn next_activity<W>(
         &mut self,
         is_paused: bool,
@@ -215,7 +210,6 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
     /// Polls for a [flush](Self::flush), for use in a `Future` or `Sink` of your own.
     ///
     /// It also reads, and [replaces the waker](Self#one-waker) of a task that waits for events.
-    /// Success does not mean that the peer has read the frames.
     ///
     /// # Errors
     ///

@@ -18,11 +18,8 @@ pub enum ConnectError {
     /// The broker is unreachable, or the TLS or WebSocket handshake failed. The message includes the
     /// address.
     Io(io::Error),
-    /// The connection or the CONNECTED frame took longer than
-    /// [`connect_timeout`](crate::Config::connect_timeout).
-    ///
-    /// You also get it if your [`credentials`](crate::Config::credentials) function has not returned
-    /// by then.
+    /// The connection, the CONNECTED frame or your [`credentials`](crate::Config::credentials)
+    /// function took longer than [`connect_timeout`](crate::Config::connect_timeout).
     TimedOut,
     /// The broker responded with ERROR, closed the connection, or does not speak STOMP.
     Refused(CloseReason),
@@ -72,14 +69,12 @@ pub enum EndReason {
     /// RabbitMQ and `stomp-broker` keep the unacknowledged ones for this connection, so a new
     /// subscription would not get them. [Disconnect](crate::Client::disconnect) first.
     ///
-    /// To prevent an overflow, use [`ack_on_take`](crate::Subscribe::ack_on_take), or acknowledge
-    /// with a [`prefetch`](crate::Subscribe::prefetch), so that the backlog stays on the broker.
-    /// In two cases, consider a higher limit in `auto` mode instead:
+    /// To prevent an overflow, acknowledge with a [`prefetch`](crate::Subscribe::prefetch), so that
+    /// the backlog stays on the broker. In two cases, consider a higher limit in `auto` mode
+    /// instead:
     ///
-    /// * The broker discards the backlog of a non-durable topic subscription when the session ends,
-    ///   so a reconnect loses it. ActiveMQ Classic also
-    ///   [drops all but its newest 1,000 messages](crate::guide::brokers#a-slow-reader-loses-messages)
-    ///   during the session, even in `auto` mode, where a prefetch makes that happen sooner.
+    /// * The broker loses an ordinary topic's backlog at a reconnect, and ActiveMQ Classic
+    ///   [even earlier](crate::guide::brokers#a-slow-reader-loses-messages).
     /// * RabbitMQ and `stomp-broker` deliver from `/temp-queue/NAME` without a SUBSCRIBE frame, so
     ///   the ack mode and the prefetch have no effect there.
     Overflow {
@@ -181,8 +176,7 @@ pub enum Error {
     ConnectionLost,
     /// The receipt or reply did not arrive within the call's timeout.
     TimedOut,
-    /// The message was not sent, because it [expired](crate::Send::expires). This is the conversion of
-    /// [`SendError::Expired`].
+    /// The message was not sent. See [`SendError::Expired`].
     Expired,
     /// Spring's relay did not confirm a message. See [`SendError::NoReceipt`].
     NoReceipt,
@@ -192,12 +186,10 @@ pub enum Error {
     Undeliverable(Undeliverable),
     /// The client disconnected or gave up reconnecting.
     Closed,
-    /// The acknowledgement or UNSUBSCRIBE was not sent, because it cannot take effect: the subscription has
-    /// ended, the message was already settled in another way, or another client received it. `nack`
-    /// also returns it in `auto` mode, where the broker has already deleted the message.
-    ///
-    /// [`Message::ack`](crate::Message::ack) also returns it while an open transaction has the message's
-    /// ACK or NACK. [Abort that transaction](crate::guide#acknowledging-in-a-transaction) first.
+    /// The acknowledgement or UNSUBSCRIBE was not sent, because it cannot take effect: the
+    /// subscription has ended, another client received the message, or it is already settled in
+    /// another way, perhaps by [an open transaction](crate::guide#acknowledging-in-a-transaction).
+    /// `nack` also returns it in `auto` mode.
     Stale,
     /// The NACK was not sent, because Artemis would delete the message. See
     /// [`Message::nack`](crate::Message::nack).

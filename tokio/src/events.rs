@@ -31,10 +31,10 @@ pub struct State {
     /// Whether the broker sent the receipt for DISCONNECT, which proves that it received every earlier
     /// frame of the last session. It is `false` until the status is [`Status::Closed`].
     ///
-    /// It stays `false` if there was no session to end, or if the broker closed the connection normally
-    /// instead of replying. Neither changes [`last_error`](Self::last_error). Any other ending also leaves it
-    /// `false`, but sets `last_error`. That includes a WebSocket that ends without a Close message, or with a
-    /// code other than 1000, as RabbitMQ's does if messages arrive during DISCONNECT.
+    /// If it stays `false`, [`last_error`](Self::last_error) has the reason, unless there was no
+    /// session to end, or the broker closed the connection normally instead of replying. A
+    /// WebSocket that ends without a Close message, or with a code other than 1000, is an error.
+    /// RabbitMQ's does that if messages arrive during DISCONNECT.
     ///
     /// It proves nothing about earlier sessions. [`flush`](crate::Client::flush) reports frames that one of
     /// them left unwritten.

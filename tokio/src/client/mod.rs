@@ -59,10 +59,9 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// Fails once each address has failed, unless the client [waits for the
-    /// broker](Config::wait_for_broker). The error is that of the last attempt. If waiting could cure
-    /// that one, you get the first error that it cannot cure instead, if there was one, such as a refused
-    /// login.
+    /// Fails once each address has failed, unless the client
+    /// [waits for the broker](Config::wait_for_broker). The error is that of the last attempt. If
+    /// that one is temporary, an earlier permanent error, such as a refused login, takes its place.
     pub async fn connect(self) -> Result<Client, ConnectError> {
         let (reply, connected) = oneshot::channel();
         // Dropping this future drops the only client handle, which ends the connection task.
@@ -207,10 +206,7 @@ impl Client {
     }
 
     /// Returns a builder for a message that expects a reply. Await the builder to send it and
-    /// receive the reply. On a default ActiveMQ Classic, the reply
-    /// [can take 40 ms longer](crate::guide::brokers#a-message-after-a-receipt-is-40-ms-late).
-    /// The client avoids that on Linux and Android, except behind a proxy or with your own
-    /// [connector](crate::Config::connector).
+    /// receive the reply.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
@@ -257,15 +253,16 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::ConnectionLost`] if a session ended before it had written an acknowledgement or a
-    /// message without a receipt. The first `flush` after the loss reports it, on any clone. So
-    /// does, once, each clone that before the loss:
+    /// message without a receipt. A [`start`](Send::start) that asks for a receipt is reported only
+    /// by its [`Receipt`].
+    ///
+    /// Give each task its own clone, made after `subscribe`, and flush that one. The first `flush`
+    /// after a loss reports it, on any clone. So does, once, each clone that before the loss:
     ///
     /// * had sent without a receipt, subscribed or begun a transaction, or
     /// * was made, directly or not, from one that had already subscribed or begun a transaction.
     ///
-    /// Other clones return `Ok`, even if their task has acknowledged or replied to a message. So
-    /// give each task its own clone, made after `subscribe`, and flush that one. A
-    /// [`start`](Send::start) that asks for a receipt is reported only by its [`Receipt`].
+    /// Other clones return `Ok`, even if their task has acknowledged or replied to a message.
     ///
     /// Also [`Error::TimedOut`] and [`Error::Closed`].
     pub async fn flush(&self) -> Result<(), Error> {
@@ -323,9 +320,9 @@ impl Client {
     /// unless another task took it and still holds it. So if you have interrupted a handler, as
     /// `select!` does, drop its subscription first.
     ///
-    /// Subscriptions return their buffered messages and end. But those of
-    /// [`ack_on_take`](Subscribe::ack_on_take) are discarded, and without a chosen mode so are those
-    /// that a queue is certain to deliver again.
+    /// Subscriptions return their buffered messages and end. With
+    /// [`ack_on_take`](Subscribe::ack_on_take), those are discarded instead. The same holds in the
+    /// default mode, if the queue is certain to deliver them again.
     ///
     /// All this takes at most
     /// [`max_disconnect_timeout`](stomp_proto::Limits::max_disconnect_timeout) (60 s), of which the

@@ -20,9 +20,9 @@ use crate::task::{Claim, Shared};
 /// [`Client::request`](crate::Client::request). Await it to send it and receive the reply.
 ///
 /// The client adds the `reply-to` and `correlation-id` headers. The service must copy
-/// `correlation-id` into its reply, as [`Message::reply`] does and Spring's `@SendToUser` does not.
-/// All requests of a client share one [reply queue](crate::Config::reply_queue), which you have to
-/// set for Spring and Artemis.
+/// `correlation-id` into its reply, as [`Message::reply`] does. All requests of a client share one
+/// [reply queue](crate::Config::reply_queue), which
+/// [Spring and Artemis](crate::guide::brokers#a-request-gets-no-reply) need you to set.
 ///
 /// A request is [persistent](crate::Send::persistent), unless you add the header `persistent:false`.
 ///
@@ -48,11 +48,8 @@ impl<'a> Request<'a> {
         self
     }
 
-    /// Sets whether the `content-length` header is written. The default is
-    /// [`ContentLength::Automatic`].
-    ///
-    /// With [`ContentLength::Omit`], ActiveMQ and Artemis create a JMS `TextMessage`, and a body
-    /// that contains a NUL is refused.
+    /// Sets whether the `content-length` header is written, as
+    /// [`Send::content_length`](crate::Send::content_length) does.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
         self.message.content_length = content_length;
         self

@@ -20,14 +20,10 @@ use crate::task::signals::LossCursor;
 
 /// A builder for a message, returned by [`Client::send`](crate::Client::send). Await it to send.
 ///
-/// The result is `Ok` once the broker has confirmed the message, unless [receipts are
-/// off](Self::no_receipt). A confirmed message can still
-/// [reach no queue](crate::guide::brokers#a-confirmed-message-reaches-no-queue).
-/// Concurrent sends do not wait for each other; up to
-/// [`max_pending`](crate::Config::max_pending) are unconfirmed at a time.
-///
-/// A message is [persistent](Self::persistent) by default, so its queue keeps it when the broker
-/// restarts.
+/// The result is `Ok` once the broker has confirmed the message, unless
+/// [receipts are off](Self::no_receipt). A confirmed message can still
+/// [reach no queue](crate::guide::brokers#a-confirmed-message-reaches-no-queue). Up to
+/// [`max_pending`](crate::Config::max_pending) concurrent sends are in flight at a time.
 ///
 /// Messages outside transactions are written in the order in which their futures are first polled,
 /// also after a reconnect. Spring may still process them out of order.
@@ -82,16 +78,15 @@ impl<'a> Send<'a> {
         self
     }
 
-    /// Sets whether the broker writes the message to disk. The default is `true`.
+    /// Sets whether the broker writes the message to disk, so that it survives a restart. The
+    /// default is `true`.
     ///
-    /// Pass `false` for speed, or for a feed that may drop messages. A restart of the broker then
-    /// loses the message. Awaited one by one, such sends are several times faster. ActiveMQ also
-    /// discards them when they expire or a topic drops them, whereas it keeps persistent ones in
-    /// `ActiveMQ.DLQ`.
+    /// Pass `false` for a feed that may drop messages, or for speed: awaited one by one, such sends
+    /// are several times faster. ActiveMQ discards them when they expire or a topic drops them,
+    /// whereas it keeps persistent ones in `ActiveMQ.DLQ`.
     ///
     /// This sets the header `persistent`, which you can add to a request or a transaction's message
-    /// too. The client omits `persistent:false` on RabbitMQ, where it would make the queue exclusive.
-    /// To declare a queue that is not durable, add the header `durable:false`.
+    /// too. To declare a queue that is not durable, add the header `durable:false`.
     pub fn persistent(self, is_persistent: bool) -> Self {
         self.remove_header("persistent").header("persistent", is_persistent.to_string())
     }
@@ -106,29 +101,12 @@ impl<'a> Send<'a> {
         self
     }
 
-    /// Copies the body and the headers of a received message, for example to move it to a queue for
-    /// failures. The destination stays the one that you passed to `send`.
+    /// Copies the body and the headers of a received message, for example to
+    /// [move it to a queue for failures](crate::guide#a-message-that-always-fails). The destination
+    /// stays the one that you passed to `send`.
     ///
-    /// ```
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let broker = stomp_tokio::testing::Broker::strict();
-    /// # let client = broker.config().connect().await?;
-    /// # broker.put("/queue/jobs", "job 1");
-    /// # let subscribe = client.subscribe("/queue/jobs").ack_mode(stomp_tokio::AckMode::ClientIndividual);
-    /// # let mut jobs = subscribe.await?;
-    /// # let job = jobs.next().await.unwrap();
-    /// client.send("/queue/jobs.failed").forward(&job).await?;
-    /// job.ack().await?;
-    /// # client.disconnect().await;
-    /// # assert_eq!(broker.received()[0].body(), "job 1");
-    /// # assert_eq!((broker.waiting("/queue/jobs"), broker.waiting("/queue/jobs.failed")), (0, 1));
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// A [header](Self::header) that you add, before or after this call, replaces the copied ones of
-    /// that name. To replace the body, call [`body`](Self::body) afterwards. A second `forward`
+    /// A [header](Self::header) that you add, before or after this call, replaces the copied ones
+    /// of that name. To replace the body, call [`body`](Self::body) afterwards. A second `forward`
     /// replaces what the first one copied.
     ///
     /// A body of up to 64 KiB is copied, so that a queued message does not keep the original's whole
@@ -153,20 +131,15 @@ impl<'a> Send<'a> {
     /// **including a token such as `authorization`**: use [`remove_header`](Self::remove_header) to
     /// leave it out.
     ///
-    /// The copy lacks what the server does not show over STOMP, such as RabbitMQ's `x-death`. RabbitMQ
-    /// [can refuse a copy](crate::guide::brokers#a-forwarded-message-is-refused-or-its-copy-vanishes)
-    /// of an AMQP producer's message, or one for a queue that has arguments.
+    /// The copy lacks what the server does not show over STOMP, such as RabbitMQ's `x-death`. On
+    /// ActiveMQ Classic, it keeps `original-destination`.
+    /// [Real brokers](crate::guide::brokers#a-forwarded-message-is-refused-or-its-copy-vanishes)
+    /// lists the headers that are left to you. On Artemis, name a topic's queue
+    /// [`/topic/ADDRESS::QUEUE`](crate::Undeliverable::TopicQueue).
     ///
-    /// On Artemis, name a topic's queue `/topic/ADDRESS::QUEUE`. With `/queue/`, the copy is
-    /// [refused](crate::Undeliverable::TopicQueue).
-    ///
-    /// `content-length` is written if the original had it, even for an empty body. Otherwise it is
-    /// written only if the body is not UTF-8 or contains a NUL. [`content_length`](Self::content_length)
-    /// overrides that. On ActiveMQ Classic, the copy of a JMS `TextMessage` is therefore text too.
-    /// Artemis delivers text with that header, so there the copy becomes a `BytesMessage` unless you
-    /// pass [`ContentLength::Omit`].
-    ///
-    /// On ActiveMQ Classic, the copy leaves its message group and keeps `original-destination`.
+    /// By default, [`content-length`](Self::content_length) is written if the original had it, or
+    /// if the body is not UTF-8 or contains a NUL. The copy of a JMS `TextMessage` is therefore
+    /// text too, [except on Artemis](crate::guide::brokers#jms-gets-bytes-instead-of-text).
     #[doc(alias = "relay")]
     pub fn forward(mut self, message: &Message) -> Self {
         self.draft.forward(message);
@@ -205,8 +178,7 @@ impl<'a> Send<'a> {
     /// [`Config::receipts`](crate::Config::receipts).
     ///
     /// Behind Spring's relay, pass `true` for a broker's prefix that the
-    /// [profile](crate::Profile::Spring) does not know. See [`no_receipt`](Self::no_receipt) for what
-    /// `Ok` means without a receipt.
+    /// [profile](crate::Profile::Spring) does not know.
     pub fn receipt(mut self, has_receipt: bool) -> Self {
         self.draft.message.choose_receipt(has_receipt);
         self
@@ -228,24 +200,11 @@ impl<'a> Send<'a> {
         self
     }
 
-    /// Sends the message and returns a future for its receipt, so that many can be in flight.
+    /// Sends the message and returns a future for its receipt, so that
+    /// [many can be in flight](crate::guide#sending-many-messages).
     ///
     /// It returns once the message is queued in a session or has failed, so it waits while
     /// [`max_pending`](crate::Config::max_pending) messages are unconfirmed.
-    ///
-    /// ```
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let broker = stomp_tokio::testing::Broker::strict();
-    /// # let client = broker.config().connect().await?;
-    /// let first = client.send("/queue/a").body("1").start().await;
-    /// let second = client.send("/queue/a").body("2").start().await;
-    /// first.await?;
-    /// second.await?;
-    /// # assert_eq!(broker.waiting("/queue/a"), 2);
-    /// # Ok(())
-    /// # }
-    /// ```
     pub async fn start(self) -> Receipt {
         if let Some(error) = self.refusal {
             let (reply, answer) = oneshot::channel();

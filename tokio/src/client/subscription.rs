@@ -35,10 +35,10 @@ pub struct Subscribe<'a> {
 
 /// A [`Stream`] of the messages of a destination, which continues when the client reconnects.
 ///
-/// Dropping it acknowledges nothing. It unsubscribes, as soon as no open transaction contains its acknowledgements, and
-/// discards the buffered messages. In `auto` mode or on an ordinary topic they are lost. Otherwise they
-/// [go back to the queue](crate::guide#stopping), and the unacknowledged messages that you still hold can
-/// become [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
+/// Dropping it acknowledges nothing. It unsubscribes as soon as no open transaction contains its
+/// acknowledgements. The buffered messages [go back to the queue](crate::guide#stopping), except in
+/// `auto` mode or on an ordinary topic, where they are lost. Those that you hold can become
+/// [stale](Message::is_stale). To finish them instead, call [`Subscription::drain`] first.
 ///
 /// # Returned messages
 ///
@@ -51,10 +51,10 @@ pub struct Subscribe<'a> {
 ///   `client` mode on `stomp-broker`;
 /// * those of a subscription that ends while 16 transactions are open on `stomp-broker`, which
 ///   allows no more;
-/// * a quorum queue's first message whose `x-delivery-count` is above 0, and all later ones, to protect it from the
-///   [delivery limit](crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen). On RabbitMQ 4.3 only the end of a session raises
-///   that count. On 4.2 a NACK does too, so there a message is returned once, and a queue with a
-///   limit of 1 deletes it unless its next delivery is acknowledged.
+/// * a quorum queue's first message whose `x-delivery-count` is above 0, and all later ones. That
+///   protects it from the
+///   [delivery limit](crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen),
+///   against which RabbitMQ 4.2 counts each NACK.
 ///
 /// According to RabbitMQ's source, a quorum queue can reorder returned messages: 4.2 puts them at the
 /// back if the queue has no delivery limit, and on 4.3 a delayed-retry policy delays them.
@@ -81,15 +81,13 @@ impl<'a> Subscribe<'a> {
 
     /// Sets the `id` header. The default is a number that counts from 1 in each client.
     ///
-    /// A subscription with the header `durable:true` needs its own id, or `x-queue-name`.
-    /// [`durable`](Self::durable) sets both the id and that header.
+    /// A subscription with the header `durable:true` needs its own id, or `x-queue-name`. Use
+    /// [no backslash](crate::guide::brokers#a-backslash-ends-the-session-or-changes-a-value) in an
+    /// id.
     ///
-    /// Within one session, do not reuse an id on a quorum queue: with `prefetch(1)`, RabbitMQ 4.2
-    /// can stop delivering. On Spring, a subscription that reuses an id at once can stay silent
+    /// Avoid reusing an id within a session. With `prefetch(1)`, a quorum queue of RabbitMQ 4.2 can
+    /// then stop delivering. On Spring, a subscription that reuses an id at once can stay silent
     /// although its status is `Active`.
-    ///
-    /// Use [no backslash](crate::guide::brokers#a-backslash-ends-the-session-or-changes-a-value) in an
-    /// id, because RabbitMQ's messages then cannot be acknowledged.
     ///
     /// If an ended subscription had set the same id, SUBSCRIBE and all later calls wait for the
     /// receipt of its UNSUBSCRIBE. Without [receipts](Self::receipt), or if the client had generated
@@ -104,20 +102,16 @@ impl<'a> Subscribe<'a> {
     /// Makes a subscription to a topic *durable*: the broker collects its messages under this name,
     /// also while the program is away. It keeps the persistent ones when it restarts.
     ///
-    /// Give each subscription its own name, and keep its name and topic unchanged. The name is also
-    /// its [`id`](Self::id). [Real brokers](crate::guide::brokers#a-durable-subscription) has the rules.
+    /// The name is also its [`id`](Self::id). Give each subscription its own, and keep its name and
+    /// topic unchanged. [Real brokers](crate::guide::brokers#a-durable-subscription) has the rules,
+    /// and the headers that the client sets for each server.
     ///
-    /// | server | headers | readers with the same name |
-    /// |---|---|---|
-    /// | RabbitMQ, `stomp-broker` | `durable:true`, `auto-delete:false`; for `/exchange/…` also `exclusive:false` and `x-queue-name` | divide the messages |
-    /// | ActiveMQ Classic | `activemq.subscriptionName` | have one subscription for each `client-id` |
-    /// | Artemis | `durable-subscription-name` | the same |
+    /// An [unidentified](crate::Profile::Generic) server gets all those headers, and may ignore
+    /// them, as Spring's simple broker does.
     ///
-    /// An [unidentified](crate::Profile::Generic) server gets all these headers, and may ignore them,
-    /// as Spring's simple broker does.
-    ///
-    /// On ActiveMQ Classic and Artemis, the call fails with [`Error::MissingClientId`] unless you have
-    /// set the [header](crate::Config::header) `client-id`. An empty name is [refused](Error::Refused).
+    /// On ActiveMQ Classic and Artemis, the subscription belongs to the
+    /// [header](crate::Config::header) `client-id`, without which the call fails with
+    /// [`Error::MissingClientId`]. An empty name is [refused](Error::Refused).
     pub fn durable(mut self, name: impl Into<String>) -> Self {
         let name = name.into();
         self.options.id = Some(name.clone());
@@ -133,39 +127,34 @@ impl<'a> Subscribe<'a> {
     /// | [`ack_on_take`](Self::ack_on_take) | 16 |
     /// | `Client`, `ClientIndividual` | 1,000 on RabbitMQ and `stomp-broker`, but through Spring's relay only after another subscription has set a prefetch; otherwise the broker decides |
     ///
-    /// With 1, each message costs a round trip. A higher limit is faster, but each lost session counts
-    /// as a delivery of every prefetched message, and a quorum queue
-    /// [deletes one after 20](crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen).
+    /// With 1, each message costs a round trip. A higher limit is faster, but each lost session
+    /// counts against the
+    /// [delivery limit](crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen)
+    /// of every prefetched message. Use 1 for
+    /// [slow jobs](crate::guide::brokers#a-slow-job-runs-again-and-again).
     ///
-    /// A worker that acknowledges only every
-    /// hundredth message needs at least 100. On ActiveMQ Classic, a worker that waits for more than 200
-    /// messages [can stall](crate::guide::brokers#a-worker-that-acknowledges-in-batches-stalls) with
-    /// any prefetch.
-    ///
-    /// Use 1 for slow jobs. Time in the client's buffer counts towards RabbitMQ's consumer timeout,
-    /// after which [jobs run again](crate::guide::brokers#a-slow-job-runs-again-and-again).
+    /// If you acknowledge in batches, prefetch at least a whole batch. On ActiveMQ Classic, a batch
+    /// of more than 200
+    /// [can still stall](crate::guide::brokers#a-worker-that-acknowledges-in-batches-stalls).
     ///
     /// Unless you set the [`capacity`](Self::capacity), the client buffers this many messages of any
     /// size, and the subscription cannot overflow while the broker respects the limit.
     ///
-    /// The header depends on the server's [`Profile`](crate::Profile). The limit has no effect with
-    /// Spring's simple broker, and is approximate on Artemis, which counts bytes.
-    ///
-    /// In `auto` mode it provides no flow control. But in every mode, ActiveMQ Classic
-    /// [can drop a topic's messages](crate::guide::brokers#a-slow-reader-loses-messages) once more
-    /// than 1,000 wait beyond the prefetch, so a lower prefetch loses them sooner.
+    /// The limit is approximate on Artemis, which counts bytes. It provides no flow control in
+    /// `auto` mode, or with Spring's simple broker. In every mode, a lower one makes ActiveMQ
+    /// Classic [drop a topic's backlog](crate::guide::brokers#a-slow-reader-loses-messages) sooner.
     pub fn prefetch(mut self, count: u16) -> Self {
         self.options.prefetch = Some(count.max(1));
         self
     }
 
-    /// Sets how messages are acknowledged, in place of the
+    /// Sets [how messages are acknowledged](crate::guide#receiving-messages), in place of the
     /// [default mode](crate::Client#the-default-mode).
     ///
-    /// In `auto` mode the broker forgets a message as it sends it, so everything in flight is lost
-    /// when the connection ends. RabbitMQ ends it if a slow reader pauses it for 30 s, and
-    /// [Spring](crate::guide::brokers#spring-disconnects-a-slow-subscriber) within seconds. The
-    /// client pauses it only when the [buffer](Self::capacity) is full.
+    /// In `auto` mode, everything in flight is lost when the connection ends.
+    /// [RabbitMQ](crate::guide::brokers#a-slow-reader-loses-messages) and
+    /// [Spring](crate::guide::brokers#spring-disconnects-a-slow-subscriber) end it if the client
+    /// stops reading for too long, because its [buffer](Self::capacity) is full.
     ///
     /// RabbitMQ's `client` mode also settles the messages of the connection's other subscriptions.
     /// So the client subscribes there in `client-individual` mode, and writes one frame for each
@@ -178,19 +167,14 @@ impl<'a> Subscribe<'a> {
     /// Acknowledges each message when [`Subscription::next`] returns it. This replaces the
     /// [`ack_mode`](Self::ack_mode).
     ///
-    /// It is as convenient as [`AckMode::Auto`], but a queue keeps every message that you have
-    /// not taken, and sends no more than the [`prefetch`](Self::prefetch), which defaults to 16
-    /// here. So a slow reader, a lost connection or an early stop leaves the other messages in their
-    /// queue, up to its [delivery limit](crate::guide::brokers#a-queue-gives-up-on-messages-that-no-handler-has-seen). A crash still loses
-    /// the message that you were processing.
+    /// Unlike with [`AckMode::Auto`], a queue keeps every message that you have not taken, and
+    /// sends no more than the [`prefetch`](Self::prefetch). A crash still loses the message that
+    /// you were processing. **On a topic, a slow reader
+    /// [can still lose messages](crate::guide::brokers#a-slow-reader-loses-messages).**
     ///
-    /// **On a topic, a slow reader [can still lose messages](crate::guide::brokers#a-slow-reader-loses-messages).**
-    /// Unless the subscription is durable, ActiveMQ Classic keeps only the prefetch and the newest
-    /// 1,000, and reports no error.
-    ///
-    /// The connection's task writes the ACK. On a current-thread runtime it cannot run while you
-    /// block the thread. To have the ACK written first, choose another mode and call [`Message::ack`].
-    /// On any runtime, a [blocking handler](crate::guide#blocking-handlers) can stop heart-beats.
+    /// The connection's task writes the ACK, and [cannot run](crate::guide#blocking-handlers) while
+    /// you block its thread. To have the ACK written first, choose another mode and call
+    /// [`Message::ack`].
     ///
     /// When a session ends, the buffered messages are discarded. A queue delivers them again, along
     /// with any whose ACK was lost; a topic does not. [`Message::nack`] fails in this mode.
@@ -226,8 +210,9 @@ impl<'a> Subscribe<'a> {
     /// client cannot tell which frame was the cause: it reconnects and subscribes again until you
     /// drop the subscription. [`Client::state`](crate::Client::state) has the ERROR.
     ///
-    /// With Spring's broker relay, keep a subscription to `/app` until you disconnect. Spring
-    /// forwards its UNSUBSCRIBE to the broker, which does not know it and ends the session.
+    /// Behind Spring's relay,
+    /// [keep a subscription to `/app`](crate::guide::brokers#unsubscribing-from-app-ends-the-session)
+    /// until you disconnect.
     pub fn receipt(mut self, has_receipt: bool) -> Self {
         self.options.has_receipt = has_receipt;
         self
@@ -280,12 +265,14 @@ impl<'a> Subscribe<'a> {
     /// Allow at least 512 KiB. While a call waits, one read can add 64 KiB of messages, and each
     /// counts about 250 bytes more than its headers and body.
     ///
-    /// If more arrive, the client first discards buffered messages of earlier sessions, which are
-    /// [stale](Message::is_stale), and logs a warning. A queue delivers them again; a topic does
-    /// not. If that is not enough, it unsubscribes. The subscription returns what it has and ends with
-    /// [`EndReason::Overflow`]. In `auto` mode the messages in flight are lost; in the other modes
-    /// the buffered ones are [stale](Message::is_stale). The same limit applies to the ACKs that the
-    /// client sends by itself, if a broker ignores the prefetch and does not read them.
+    /// If more arrive, the client first discards the buffered messages of earlier sessions, and
+    /// logs a warning. A queue delivers them again; a topic does not. If that is not enough, it
+    /// unsubscribes, and the subscription returns what it has and ends with
+    /// [`EndReason::Overflow`]. In `auto` mode, the messages in flight are lost. In the other
+    /// modes, the buffered ones can become [stale](Message::is_stale).
+    ///
+    /// The limit also counts the ACKs that the client sends by itself, which pile up if a broker
+    /// ignores the prefetch and does not read.
     ///
     /// Above half of this limit, other subscriptions receive messages only as fast as this one is
     /// read. That protects a slow reader as long as it takes a message every 5 s. The client never
@@ -363,10 +350,7 @@ impl Subscription {
     ///
     /// In `auto` mode the client unsubscribes now, and accepts what arrives until the broker
     /// confirms. **RabbitMQ destroys the messages that it was about to send**, about 200 of a busy
-    /// queue.
-    ///
-    /// Without [receipts](Subscribe::receipt) there is no confirmation to wait for, so `auto` mode
-    /// loses all messages in flight.
+    /// queue. Without [receipts](Subscribe::receipt), all messages in flight are lost.
     ///
     /// In the other modes brokers refuse or ignore an ACK after UNSUBSCRIBE. So the client
     /// unsubscribes once the subscription is dropped and every message taken from it is settled or
@@ -384,10 +368,8 @@ impl Subscription {
         shared.instruct(Instruction::Drain(*key, Call { reply: None, ..call }));
     }
 
-    /// Unsubscribes at once, and waits for the broker's receipt. Buffered messages [go back to the
-    /// queue](crate::guide#stopping), except in `auto` mode or on an ordinary topic, where they are
-    /// lost. Those that you hold can become [stale](Message::is_stale). To finish them first, use
-    /// [`drain`](Self::drain) instead.
+    /// Unsubscribes at once, and waits for the broker's receipt. This affects the buffered messages
+    /// as [dropping the subscription](Subscription) does.
     ///
     /// In the [default mode](crate::Client#the-default-mode), it first acknowledges the last
     /// message that you took.
@@ -400,11 +382,9 @@ impl Subscription {
         self.unsubscribe_with(&[]).await
     }
 
-    /// [Unsubscribes](Subscription::unsubscribe) with additional headers, for example to delete a
-    /// durable subscription.
-    ///
-    /// For that, pass `&[("durable", "true")]` to RabbitMQ, `&[("activemq.subscriptionName",
-    /// name)]` to ActiveMQ Classic, or `&[("durable-subscription-name", name)]` to Artemis.
+    /// [Unsubscribes](Subscription::unsubscribe) with additional headers, for example to
+    /// [delete a durable subscription](crate::guide::brokers#a-durable-subscription). On RabbitMQ,
+    /// that takes `&[("durable", "true")]`.
     ///
     /// # Errors
     ///

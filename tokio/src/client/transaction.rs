@@ -43,10 +43,10 @@ use crate::task::unacked::Verdict;
 /// * After a failed commit, RabbitMQ and Artemis may have stored some of the messages. A job that the
 ///   transaction [acknowledges](Self::ack) is then delivered again.
 /// * After a crash, RabbitMQ can redeliver a job although its commit has succeeded.
-/// * In `client` mode, a commit on ActiveMQ also applies the acknowledgements of the connection's
-///   other open transactions. Use [`Transaction::hold_acks`].
-/// * In `client-individual` mode, ActiveMQ keeps every message that a transaction acknowledges,
-///   until its heap is full. Use `client` mode with `hold_acks`, or acknowledge after the commit.
+/// * On ActiveMQ,
+///   [acknowledgements go wrong](crate::guide::brokers#acknowledgements-go-wrong-in-transactions)
+///   unless you use `client` mode with [`hold_acks`](Self::hold_acks), or acknowledge after the
+///   commit.
 /// * Spring's simple broker ignores transactions, and delivers aborted messages.
 /// * Spring's broker relay can reorder frames, so that the commit fails and the broker
 ///   [stores only some of the messages](crate::guide::brokers#a-transaction-through-springs-relay-is-stored-in-part).
@@ -85,9 +85,9 @@ impl Transaction {
     /// Acknowledges a message as part of the transaction.
     ///
     /// The message is consumed only if the commit succeeds. After an abort it is unacknowledged again.
-    /// Until then it counts against the [prefetch](crate::Subscribe::prefetch), so commit before you
-    /// wait for more messages than that. Artemis limits bytes instead, by default to 10 KiB, and a
-    /// subscription that waits in vain there [ends](crate::EndReason::WindowFull).
+    /// Until the commit it counts against the [prefetch](crate::Subscribe::prefetch), so commit
+    /// before you wait for more messages than that. Artemis limits bytes instead, by default to
+    /// 10 KiB, and a subscription that waits in vain there [ends](crate::EndReason::WindowFull).
     ///
     /// In the [default mode](crate::Client#the-default-mode), asking for a message beyond the
     /// prefetch does not wait. It acknowledges the previous one outside of the transaction.
@@ -95,8 +95,8 @@ impl Transaction {
     /// RabbitMQ and Artemis would apply the ACK although they refuse one of the transaction's messages.
     /// So the client holds it until those are confirmed, and `commit` then waits for its receipt too.
     /// If `commit` fails in between, the messages are published, and the job is unacknowledged again.
-    /// On ActiveMQ, COMMIT waits for the messages' receipts instead. After a timeout the job still
-    /// counts against the prefetch, so repeat the transaction or disconnect.
+    /// After a timeout it still counts against the prefetch, so repeat the transaction or
+    /// disconnect.
     ///
     /// A refused message can still consume the job if it asks for no
     /// [receipt](TransactionSend::receipt), or on RabbitMQ if you
@@ -227,8 +227,7 @@ impl TransactionSend<'_> {
         self
     }
 
-    /// Copies the body and the headers of a received message. [`Send::forward`](crate::Send::forward)
-    /// lists the headers that are left out.
+    /// Copies a received message, as [`Send::forward`](crate::Send::forward) does.
     #[doc(alias = "relay")]
     pub fn forward(mut self, message: &Message) -> Self {
         self.draft.forward(message);
@@ -251,11 +250,8 @@ impl TransactionSend<'_> {
         self
     }
 
-    /// Sets whether the `content-length` header is written. The default is
-    /// [`ContentLength::Automatic`], except for a [forwarded](Self::forward) message.
-    ///
-    /// With [`ContentLength::Omit`], ActiveMQ and Artemis create a JMS `TextMessage`, and a body
-    /// that contains a NUL is refused.
+    /// Sets whether the `content-length` header is written, as
+    /// [`Send::content_length`](crate::Send::content_length) does.
     pub fn content_length(mut self, content_length: ContentLength) -> Self {
         self.draft.content_length = Some(content_length);
         self

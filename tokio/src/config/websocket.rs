@@ -27,14 +27,12 @@ impl Config {
         self
     }
 
-    /// Sets a function that supplies headers for the HTTP request that opens a WebSocket.
+    /// Sets a function that supplies [headers](Self::websocket_header) for the HTTP request that
+    /// opens a WebSocket. They replace fixed ones of the same name.
     ///
-    /// It is called for each connection attempt, so it can refresh a token. Its headers replace fixed ones of
-    /// the same name, and can [offer subprotocols](Self::websocket_header) too. An error fails the attempt
-    /// with [`ConnectError::Credentials`].
-    ///
-    /// In each attempt it runs after the functions of [`credentials`](Self::credentials) and
-    /// [`headers_from`](Self::headers_from). If both need one fresh token, fetch it in `headers_from`.
+    /// It is called for each attempt, and can fail it, like that of
+    /// [`credentials`](Self::credentials). It runs after that one and that of
+    /// [`headers_from`](Self::headers_from), so fetch a token that they share in `headers_from`.
     pub fn websocket_headers_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
@@ -46,14 +44,11 @@ impl Config {
 
     /// Sets a function that supplies parameters for the query of the WebSocket URL, as names and values.
     ///
-    /// It is called for each connection attempt, so it can refresh a token. It runs after the function of
-    /// [`websocket_headers_from`](Self::websocket_headers_from), and counts towards the
-    /// [`connect_timeout`](Self::connect_timeout). An error fails the attempt with
-    /// [`ConnectError::Credentials`].
+    /// It is called like that of [`websocket_headers_from`](Self::websocket_headers_from), and
+    /// after it. It counts towards the [`connect_timeout`](Self::connect_timeout).
     ///
-    /// Return names and values unencoded: the client percent-encodes and appends them. They replace all
-    /// parameters of the same name in the URL, whose other parameters are sent unchanged. Every WebSocket
-    /// address gets them, including those of [`or`](Self::or).
+    /// Return the parameters unencoded. The client percent-encodes them, and appends them to every
+    /// WebSocket [address](Self::or), in place of its parameters of the same name.
     ///
     /// ```
     /// use stomp_tokio::Config;
@@ -64,9 +59,9 @@ impl Config {
     /// # Ok::<(), stomp_tokio::AddressError>(())
     /// ```
     ///
-    /// The client does not log the values. A server can repeat them when it refuses or closes the WebSocket,
-    /// so errors omit [its text](ConnectError::server_text). A STOMP ERROR frame is reported as the server
-    /// sent it.
+    /// The client does not log the values, and errors omit
+    /// [a server's text](ConnectError::server_text) that could repeat them. A STOMP ERROR frame is
+    /// reported as the server sent it.
     pub fn websocket_query_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,

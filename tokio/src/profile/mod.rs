@@ -30,9 +30,9 @@ pub(crate) const KEPT_MESSAGES_WARNING: &str = "in `client-individual` mode Acti
 /// [`State::profile`](crate::State::profile). Spring, and an Artemis that hides its `server`
 /// header, need [`Config::profile`](crate::Config::profile).
 ///
-/// On RabbitMQ, ActiveMQ and Artemis, the client sends no ACK after UNSUBSCRIBE, because it would
-/// have no effect. The variants list the other adaptations, and
-/// [Real brokers](crate::guide::brokers) has what is left to you.
+/// RabbitMQ, ActiveMQ and Artemis refuse or ignore an ACK after UNSUBSCRIBE, so the client sends
+/// none. The variants list its other adaptations, and [Real brokers](crate::guide::brokers) has
+/// what is left to you.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Profile {

@@ -88,9 +88,8 @@ impl<W, M> WebSocket<W, M> {
     /// axum. For other libraries, use [`with_conversions`](Self::with_conversions).
     ///
     /// `payload` returns the bytes of a text or binary message, and `None` for ping, pong and
-    /// close messages. The connection ends when the stream does. The
-    /// [chat server](https://docs.rs/stomp-proto/latest/stomp_proto/guide/drivers/#websocket) in the guide
-    /// of `stomp-proto` is an example.
+    /// close messages. The connection ends when the stream does. The guide of `stomp-proto` has
+    /// [an example](https://docs.rs/stomp-proto/latest/stomp_proto/guide/drivers/#websocket).
     pub fn new(socket: W, payload: fn(M) -> Option<Bytes>) -> Self
     where
         W: Sink<M>,

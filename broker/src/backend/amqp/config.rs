@@ -42,11 +42,13 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// Messages that a client never saw return to a quorum queue by `basic.nack`. If more than 32 return
 /// to a slow queue at once, one can lose its place.
 ///
-/// When a session ends, the backend normally just closes its channel, so that RabbitMQ requeues before
-/// it activates the standby of a single-active-consumer queue. It cancels the consumer first if more
-/// than 32 ACKs and NACKs for the queue have not been followed by new deliveries, as after a burst or
-/// when the queue has fewer messages than the prefetch allows. A slow quorum queue would otherwise
-/// drop them, and the backend cannot tell it from a classic queue.
+/// When a session ends, the backend normally just closes its channel, so that RabbitMQ requeues
+/// before it activates the standby of a single-active-consumer queue.
+///
+/// A slow quorum queue can drop ACKs and NACKs at that close, and the backend cannot tell it from a
+/// classic queue. So it cancels the consumer first if more than 32 have not been followed by new
+/// deliveries. That happens after a burst, or when the queue has fewer messages than the prefetch
+/// allows.
 ///
 /// # Examples
 ///
@@ -97,8 +99,7 @@ impl Amqp {
     /// Creates a backend for `amqp://user:password@host:port/vhost`, without connecting.
     ///
     /// With `amqps://` it uses TLS, and verifies RabbitMQ's certificate with the system's roots or
-    /// with [`Amqp::root_certificates`]. Clients without a login are refused; see
-    /// [`Amqp::allow_anonymous`].
+    /// with [`Amqp::root_certificates`].
     ///
     /// The parameter `auth_mechanism` applies to the user of the URI. A client's own login is checked
     /// with PLAIN, or with AMQPLAIN if the parameter is `amqplain`.

@@ -15,12 +15,9 @@ pub struct MemoryLimits {
     /// The size at which a queue is full, in bytes, unacknowledged messages included. Default: 64
     /// MiB.
     ///
-    /// Senders wait for a full queue. An exclusive queue, such as that of a topic subscription,
-    /// overflows and ends its subscription instead if its client has a full outbox, has exhausted its
-    /// prefetch, or has stalled.
-    ///
-    /// A session may exceed the limit by what it holds unacknowledged from the queue, and so may a
-    /// transaction that has already waited for the queue. Both stop at twice the limit.
+    /// Senders wait for a full queue, unless it is that of a
+    /// [slow subscriber](super::Memory#slow-subscribers). [Workers](super::Memory#waiting-senders),
+    /// and transactions that have already waited for the queue, can fill it to twice the limit.
     pub max_queue_len: usize,
     /// The maximum size of all messages together, in bytes. Default: 1 GiB.
     ///

@@ -9,10 +9,7 @@
 //! | 3/4 | messages for an exclusive queue, or for an empty queue with a consumer |
 //! | all | messages that fit into their queue's share |
 //!
-//! A client that fills queues therefore stops at half of the memory, and other traffic continues.
-//!
-//! Only exclusive queues (topic subscriptions and reply queues) drop messages, and only if the client
-//! is the cause of the backlog. When the broker's own delivery lags, the sender waits.
+//! [`Memory`](crate::backend::Memory#slow-subscribers) describes which queues overflow.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::cmp::Reverse;
