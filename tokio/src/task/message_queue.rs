@@ -39,7 +39,8 @@ const DEFAULT_MAX_PARKED_LEN: usize = 64 << 20;
 const WAITING_ACK_LEN: usize = 512;
 /// A reader that takes no message for this long counts as stopped rather than slow.
 const READER_TIMEOUT: Duration = Duration::from_secs(5);
-/// A reader yields after this many messages, and an empty queue keeps capacity for as many.
+/// A reader yields after this many messages, unless the connection task is due. An empty queue keeps
+/// capacity for as many.
 const BATCH: usize = 128;
 /// A full queue is refilled once this many small messages are taken, which is about one read.
 const REFILL_BATCH: usize = 32;
@@ -454,7 +455,10 @@ impl MessageQueue {
                 return Poll::Pending;
             }
         }
-        if state.taken_since_yield == BATCH {
+        // A connection task that is due limits the reader's time instead, as above. Yielding to it
+        // sooner would make it read faster than the reader takes, and so build a backlog.
+        let ends_batch = state.taken_since_yield > 0 && state.taken_since_yield % BATCH == 0;
+        if ends_batch && !signals.is_task_due() {
             state.taken_since_yield = 0;
             context.waker().wake_by_ref();
             return Poll::Pending;

@@ -22,11 +22,10 @@ use super::state::{ClientState, TransportState};
 
 /// After this many turns other tasks run, even if the transport is always ready.
 const TURNS_PER_YIELD: u32 = 32;
-/// A reader that is woken for this many bytes runs before the task reads on. It can then drop its
-/// messages, so that the read reuses their buffer. Fresh memory would cost page faults.
-const LARGE_DELIVERY_LEN: u64 = 20 << 10;
-/// That applies only if each byte since the previous wake-up took less than this, which is 200 MB/s.
-/// Yielding allows one read for each round of the thread's tasks. If the reader or any other task is
+/// The task yields after each delivery while a byte takes less than this, which is 200 MB/s. The readers
+/// then take their messages before the next read, which avoids parking them and reuses their buffer.
+///
+/// Yielding allows one read for each round of the thread's tasks. If a reader or any other task is
 /// slow, that would leave the backlog with the broker, and RabbitMQ closes such a connection.
 const QUICK_NANOS_PER_BYTE: u64 = 5;
 /// The list of readers to wake keeps capacity for this many.
@@ -36,7 +35,7 @@ pub(super) struct Pump {
     engine: Arc<Mutex<Engine>>,
     signals: Arc<Signals>,
     timer: Pin<Box<Sleep>>,
-    /// How many turns the connection task has taken since it last waited.
+    /// How many turns the connection task has taken since it last waited or yielded.
     turns: u32,
     /// The readers that have received a message in this turn. It is empty at every `await`.
     readers: Vec<ReadyReader>,
@@ -49,8 +48,17 @@ struct Wire<'a> {
     /// Whether this is the multi-thread runtime, with any number of workers. A reader may then be on
     /// another thread, such as that of `block_on`, so yielding does not make it run first.
     is_multi_thread: bool,
-    /// When a reader was last woken, and how many bytes the session had received by then.
-    last_wake: Option<(Instant, u64)>,
+    /// The last turn that delivered a message.
+    last_delivery: Option<Progress>,
+    /// The last such turn before other tasks ran. The time since then includes that of the readers.
+    round_start: Option<Progress>,
+}
+
+/// How many bytes the session had received at a turn.
+#[derive(Clone, Copy)]
+struct Progress {
+    time: Instant,
+    received: u64,
 }
 
 /// What the connection task does after a turn.
@@ -81,6 +89,7 @@ impl Pump {
         let mut future = pin!(future);
         loop {
             lock(&self.engine).turn(Instant::now(), &mut self.readers);
+            self.turns += 1;
             self.wake_readers();
             self.answer_calls();
             if self.is_leaving() {
@@ -91,7 +100,7 @@ impl Pump {
                 return Some(output);
             }
             self.wait(None).await;
-            self.count_turn().await;
+            self.yield_if_busy().await;
         }
     }
 
@@ -103,9 +112,11 @@ impl Pump {
         let is_multi_thread = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
         let engine = Arc::clone(&self.engine);
         let link = Link::new(connection);
-        let mut wire = Wire { engine, link, is_multi_thread, last_wake: None };
+        let mut wire =
+            Wire { engine, link, is_multi_thread, last_delivery: None, round_start: None };
         loop {
             let next = poll_fn(|context| Poll::Ready(wire.turn(context, &mut self.readers))).await;
+            self.turns += 1;
             self.wake_readers();
             match next {
                 AfterTurn::Close(reason) => return (reason, wire.link.take_error()),
@@ -116,7 +127,10 @@ impl Pump {
                     self.wait(deadline).await;
                 }
             }
-            self.count_turn().await;
+            self.yield_if_busy().await;
+            if self.turns == 0 {
+                wire.round_start = wire.last_delivery;
+            }
             // Writing holds the lock, which would interrupt a burst of calls on another thread. So
             // yield for as long as that burst keeps adding frames.
             if is_multi_thread {
@@ -149,9 +163,8 @@ impl Pump {
         drop(answers);
     }
 
-    async fn count_turn(&mut self) {
-        self.turns += 1;
-        if self.turns == TURNS_PER_YIELD {
+    async fn yield_if_busy(&mut self) {
+        if self.turns >= TURNS_PER_YIELD {
             self.yield_thread().await;
         }
     }
@@ -201,6 +214,13 @@ impl Drop for Pump {
     }
 }
 
+impl Progress {
+    fn is_quick_since(self, start: Self) -> bool {
+        let len = self.received.wrapping_sub(start.received);
+        self.time - start.time < Duration::from_nanos(len.saturating_mul(QUICK_NANOS_PER_BYTE))
+    }
+}
+
 impl Wire<'_> {
     /// Takes instructions and events, then reads and writes.
     fn turn(&mut self, context: &mut Context<'_>, readers: &mut Vec<ReadyReader>) -> AfterTurn {
@@ -223,17 +243,13 @@ impl Wire<'_> {
         let Some(protocol) = &mut state.protocol else {
             return AfterTurn::Close(CloseReason::Lost);
         };
-        if !readers.is_empty() && !self.is_multi_thread {
-            let received = protocol.stats().bytes_received;
-            if let Some((woken_at, received_then)) = self.last_wake.replace((now, received)) {
-                let len = received.wrapping_sub(received_then);
-                let is_large = len >= LARGE_DELIVERY_LEN;
-                let allowed = Duration::from_nanos(len.saturating_mul(QUICK_NANOS_PER_BYTE));
-                let is_quick = now - woken_at < allowed;
-                // Output goes first, in case the reader keeps the thread for long.
-                if is_large && is_quick && self.link.flushed() == queued_len(protocol) {
-                    return AfterTurn::Yield;
-                }
+        if core::mem::take(&mut state.has_delivered) && !self.is_multi_thread {
+            let progress = Progress { time: now, received: protocol.stats().bytes_received };
+            self.last_delivery = Some(progress);
+            let is_quick = self.round_start.is_some_and(|start| progress.is_quick_since(start));
+            // Output goes first, in case a reader keeps the thread for long.
+            if is_quick && self.link.flushed() == queued_len(protocol) {
+                return AfterTurn::Yield;
             }
         }
         if state.live.is_some() {

@@ -72,27 +72,27 @@ async fn reader_with_a_backlog_lets_other_tasks_run() {
     }
 }
 
-/// The number of messages that [`subscribe_to_backlog`] writes.
+/// The number of large messages in a backlog.
 const BACKLOG: usize = 200;
 
-/// Subscribes, and writes a backlog with bodies of `len` bytes that the client has yet to read.
-async fn subscribe_to_backlog(len: usize) -> (Client, Connection, Subscription) {
+/// Subscribes, and writes `count` messages with bodies of `len` bytes that the client has yet to read.
+async fn subscribe_to_backlog(count: usize, len: usize) -> (Client, Connection, Subscription) {
     let (config, mut peer) = Peer::attach_with_buffer(config(), 64 << 20);
     let (client, mut connection) = tokio::join!(config.connect(), peer.accept());
     let client = client.unwrap();
     let request = client.subscribe("/a").id("s").overflow(Overflow::Buffer);
     let subscription = connection.confirm_subscribe(request).await;
     let head = format!("subscription:s\nmessage-id:1\ndestination:/a\ncontent-length:{len}");
-    connection.write(&format!("MESSAGE\n{head}\n\n{}\0", "x".repeat(len)).repeat(BACKLOG)).await;
+    connection.write(&format!("MESSAGE\n{head}\n\n{}\0", "x".repeat(len)).repeat(count)).await;
     (client, connection, subscription)
 }
 
 /// Receives a backlog beside a task that computes for `time` in each of its turns, and returns how
 /// many turns that task took.
-async fn turns_of_a_neighbour(len: usize, time: Duration) -> usize {
-    let (_client, _connection, mut subscription) = subscribe_to_backlog(len).await;
+async fn turns_of_a_neighbour(count: usize, len: usize, time: Duration) -> usize {
+    let (_client, _connection, mut subscription) = subscribe_to_backlog(count, len).await;
     let reader = tokio::spawn(async move {
-        for _ in 0..BACKLOG {
+        for _ in 0..count {
             subscription.next().await.unwrap();
         }
     });
@@ -112,8 +112,30 @@ async fn turns_of_a_neighbour(len: usize, time: Duration) -> usize {
 #[tokio::test(start_paused = true)]
 async fn busy_task_does_not_throttle_receiving() {
     for (len, micros) in [(30_000, 500), (30_000, 5000), (30_000, 50_000), (100_000, 5000)] {
-        let turns = turns_of_a_neighbour(len, Duration::from_micros(micros)).await;
+        let turns = turns_of_a_neighbour(BACKLOG, len, Duration::from_micros(micros)).await;
         assert!(turns < BACKLOG / 2, "{turns} turns of {micros} µs with bodies of {len} bytes");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_task_does_not_throttle_receiving_small_messages() {
+    // One read for each turn would take more than 60.
+    for (count, len) in [(30_000, 100), (5000, 1000)] {
+        let turns = turns_of_a_neighbour(count, len, Duration::from_millis(5)).await;
+        assert!(turns < 40, "{turns} turns with bodies of {len} bytes");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn quick_reader_of_small_messages_builds_no_backlog() {
+    for (count, len) in [(30_000, 100), (5000, 1000)] {
+        let (_client, _connection, mut subscription) = subscribe_to_backlog(count, len).await;
+        for _ in 0..count * 2 / 3 {
+            subscription.next().await.unwrap();
+        }
+        // The connection task cannot run here. A poll that only yields is followed by another.
+        let buffered = (0..count).filter_map(|_| subscription.next().now_or_never()).count();
+        assert!(buffered * len <= 64 << 10, "{buffered} buffered bodies of {len} bytes");
     }
 }
 
@@ -121,7 +143,7 @@ async fn busy_task_does_not_throttle_receiving() {
 async fn task_yields_after_each_large_message_while_the_thread_keeps_up() {
     // The allowed time grows with the bytes: 500 µs is too slow for 30 kB, but not for 200 kB.
     for (len, micros) in [(30_000, 0), (30_000, 50), (200_000, 500)] {
-        let turns = turns_of_a_neighbour(len, Duration::from_micros(micros)).await;
+        let turns = turns_of_a_neighbour(BACKLOG, len, Duration::from_micros(micros)).await;
         assert!(turns > BACKLOG * 3 / 4, "{turns} turns of {micros} µs with bodies of {len} bytes");
     }
 }
