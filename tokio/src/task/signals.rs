@@ -105,11 +105,6 @@ impl Signals {
         due != NEVER && self.epoch.elapsed() > Duration::from_micros(due) + GRACE_PERIOD
     }
 
-    /// Returns whether the connection task is ready to run, and so will soon be late.
-    pub(crate) fn is_task_due(&self) -> bool {
-        self.due.load(Relaxed) <= self.micros(Instant::now())
-    }
-
     fn micros(&self, time: Instant) -> u64 {
         (time - self.epoch).as_micros().try_into().unwrap_or(NEVER)
     }

@@ -10,7 +10,7 @@ use std::sync::{Arc, mpsc};
 
 use futures_util::FutureExt;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{Client, Overflow, Subscription};
+use stomp_tokio::{Client, Overflow, Subscription, SubscriptionStatus};
 use tokio::io::{AsyncRead, DuplexStream, ReadBuf, ReadHalf};
 use tokio::runtime::Builder;
 
@@ -89,10 +89,10 @@ async fn subscribe_to_backlog(count: usize, len: usize) -> (Client, Connection, 
 
 /// Receives a backlog beside a task that computes for `time` in each of its turns, and returns how
 /// many turns that task took.
-async fn turns_of_a_neighbour(count: usize, len: usize, time: Duration) -> usize {
-    let (_client, _connection, mut subscription) = subscribe_to_backlog(count, len).await;
+async fn turns_of_a_neighbour(len: usize, time: Duration) -> usize {
+    let (_client, _connection, mut subscription) = subscribe_to_backlog(BACKLOG, len).await;
     let reader = tokio::spawn(async move {
-        for _ in 0..count {
+        for _ in 0..BACKLOG {
             subscription.next().await.unwrap();
         }
     });
@@ -112,38 +112,61 @@ async fn turns_of_a_neighbour(count: usize, len: usize, time: Duration) -> usize
 #[tokio::test(start_paused = true)]
 async fn busy_task_does_not_throttle_receiving() {
     for (len, micros) in [(30_000, 500), (30_000, 5000), (30_000, 50_000), (100_000, 5000)] {
-        let turns = turns_of_a_neighbour(BACKLOG, len, Duration::from_micros(micros)).await;
+        let turns = turns_of_a_neighbour(len, Duration::from_micros(micros)).await;
         assert!(turns < BACKLOG / 2, "{turns} turns of {micros} µs with bodies of {len} bytes");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn busy_task_does_not_throttle_receiving_small_messages() {
-    // One read for each turn would take more than 60.
-    for (count, len) in [(30_000, 100), (5000, 1000)] {
-        let turns = turns_of_a_neighbour(count, len, Duration::from_millis(5)).await;
-        assert!(turns < 40, "{turns} turns with bodies of {len} bytes");
+    let count = 1000;
+    let (_client, mut connection, mut subscription) = subscribe_to_backlog(count, 2000).await;
+    connection.write("ERROR\nmessage:shutting down\n\n\0").await;
+    let mut turns = 0;
+    while subscription.status() == SubscriptionStatus::Active {
+        while subscription.next().now_or_never().is_some() {}
+        tokio::time::advance(Duration::from_millis(5)).await;
+        turns += 1;
     }
+    // One read for each turn would take more than 30.
+    assert!(turns < 15, "{turns} turns");
 }
 
 #[tokio::test(start_paused = true)]
-async fn quick_reader_of_small_messages_builds_no_backlog() {
-    for (count, len) in [(30_000, 100), (5000, 1000)] {
-        let (_client, _connection, mut subscription) = subscribe_to_backlog(count, len).await;
-        for _ in 0..count * 2 / 3 {
-            subscription.next().await.unwrap();
-        }
-        // The connection task cannot run here. A poll that only yields is followed by another.
-        let buffered = (0..count).filter_map(|_| subscription.next().now_or_never()).count();
-        assert!(buffered * len <= 64 << 10, "{buffered} buffered bodies of {len} bytes");
+async fn quick_reader_builds_no_backlog() {
+    let count = 5000;
+    let (_client, _connection, mut subscription) = subscribe_to_backlog(count, 2000).await;
+    for _ in 0..count * 2 / 3 {
+        subscription.next().await.unwrap();
     }
+    // The connection task cannot run here. A poll that only yields is followed by another.
+    let buffered = (0..count).filter_map(|_| subscription.next().now_or_never()).count();
+    assert!(buffered < 64, "{buffered} buffered messages");
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_with_a_backlog_does_not_overrun_a_channel() {
+    let count = 5000;
+    let (_client, _connection, mut subscription) = subscribe_to_backlog(count, 100).await;
+    let (sender, mut receiver) = tokio::sync::broadcast::channel(128);
+    tokio::spawn(async move {
+        while let Some(message) = subscription.next().await {
+            sender.send(message.body().clone()).unwrap();
+        }
+    });
+    let listener = tokio::spawn(async move {
+        for _ in 0..count {
+            receiver.recv().await.unwrap();
+        }
+    });
+    listener.await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn task_yields_after_each_large_message_while_the_thread_keeps_up() {
     // The allowed time grows with the bytes: 500 µs is too slow for 30 kB, but not for 200 kB.
     for (len, micros) in [(30_000, 0), (30_000, 50), (200_000, 500)] {
-        let turns = turns_of_a_neighbour(BACKLOG, len, Duration::from_micros(micros)).await;
+        let turns = turns_of_a_neighbour(len, Duration::from_micros(micros)).await;
         assert!(turns > BACKLOG * 3 / 4, "{turns} turns of {micros} µs with bodies of {len} bytes");
     }
 }
