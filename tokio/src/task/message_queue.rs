@@ -39,10 +39,11 @@ const DEFAULT_MAX_PARKED_LEN: usize = 64 << 20;
 const WAITING_ACK_LEN: usize = 512;
 /// A reader that takes no message for this long counts as stopped rather than slow.
 const READER_TIMEOUT: Duration = Duration::from_secs(5);
-/// A reader yields after this many messages, so that it does not overrun a task to which it passes them.
+/// A reader yields after this many messages, and an empty queue keeps capacity for as many.
+///
+/// It is below tokio's cooperative budget of 128. A task that receives the messages from the reader
+/// would otherwise use that up, be put after the reader, and let its channel overflow.
 const BATCH: usize = 64;
-/// An empty queue keeps capacity for this many messages.
-const KEPT_MESSAGES: usize = 128;
 /// A full queue is refilled once this many small messages are taken, which is about one read.
 const REFILL_BATCH: usize = 32;
 const SMALL_BODY_LEN: usize = 512;
@@ -448,17 +449,18 @@ impl MessageQueue {
         let mut state = self.lock();
         // A reader with a backlog never has to wait. Make it yield, or it could starve the
         // connection task on the same thread and so stop the heart-beats.
-        let is_task_late = state.taken_since_yield > 0 && signals.is_task_late();
-        if is_task_late {
-            signals.work.notify_one();
-        }
-        if is_task_late || state.taken_since_yield == BATCH {
+        if state.taken_since_yield > 0 && signals.is_task_late() {
             state.taken_since_yield = 0;
-            // Unlike a plain wake, `yield_now` lets the runtime poll its sockets and timers first,
-            // and run the tasks that have used up their cooperative budget.
+            signals.work.notify_one();
+            // Unlike a plain wake, `yield_now` lets the runtime poll its sockets and timers first.
             if pin!(tokio::task::yield_now()).poll(context).is_pending() {
                 return Poll::Pending;
             }
+        }
+        if state.taken_since_yield == BATCH {
+            state.taken_since_yield = 0;
+            context.waker().wake_by_ref();
+            return Poll::Pending;
         }
         if self.take_resumes_reading(&state) {
             signals.readers.notify_one();
@@ -469,7 +471,7 @@ impl MessageQueue {
         state.progress = (state.parked_len > 0).then(Instant::now);
         let delivery = state.deliveries.pop_front();
         if state.deliveries.is_empty() {
-            state.deliveries.shrink_to(KEPT_MESSAGES);
+            state.deliveries.shrink_to(BATCH);
         }
         if delivery.is_some() || state.has_ended() {
             state.taken_since_yield += 1;
