@@ -48,7 +48,7 @@
 //! | Closed | `reconnect` | `close_timeout` |
 //!
 //! ¹ Except RabbitMQ's
-//! ["Subscription not found"](crate::guide::protocol#differences-from-the-specification) after an
+//! [`Subscription not found`](crate::guide::protocol#differences-from-the-specification) after an
 //! UNSUBSCRIBE, which it also sends in place of the RECEIPT if it never knew the id. If the
 //! connection closes within `close_timeout` and without another frame, that ERROR is the reason.
 //!
