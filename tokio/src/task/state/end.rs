@@ -2,6 +2,7 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
+use std::io;
 
 use stomp_proto::{CloseReason, Frame};
 use tokio::time::Instant;
@@ -26,6 +27,7 @@ impl ClientState {
     pub(in crate::task) fn end(
         &mut self,
         reason: &CloseReason,
+        io: Option<io::Error>,
         close_text: Option<&str>,
         now: Instant,
     ) -> bool {
@@ -34,6 +36,11 @@ impl ClientState {
         self.reporter.is_disconnect_confirmed = protocol.is_disconnect_confirmed();
         self.signals.losses.fetch_add(self.ledger.has_unflushed().into(), Relaxed);
         self.old_handles = self.subscriptions.end_session();
+        // This follows the end of the messages, so that one may be dropped as soon as it is stale. It
+        // precedes the results, so that a caller who gets an error finds its cause in the state.
+        if !matches!(reason, CloseReason::Disconnected | CloseReason::Unconfirmed) {
+            self.reporter.session_failed(reason, io);
+        }
         let can_overtake = frame.is_some_and(|error| self.peer.can_overtake_receipts(error));
 
         // The order matters. The ledger decides the outcome of every request that it still has, so the
