@@ -95,7 +95,9 @@ async fn broker_stores_the_last_message() {
         let sender = TcpStream::connect(address).unwrap();
         let frames = "CONNECT\n\n\0SEND\ndestination:/queue/a\n\nlast\0";
         before_next_option(refusal, || reset(sender, frames));
-        assert_eq!(timeout(LIMIT, messages.next()).await.unwrap().unwrap().body(), "last");
+        let message = timeout(LIMIT, messages.recv()).await.unwrap().unwrap();
+        assert_eq!(message.body(), "last");
+        message.ack().await.unwrap();
     }
 }
 

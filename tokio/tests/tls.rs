@@ -94,7 +94,9 @@ async fn backlog_passes_between_the_tls_listeners_of_stomp_broker() {
             }
             let mut subscription = receiver.subscribe(&queue).await.unwrap();
             for body in &bodies {
-                assert!(subscription.next().await.unwrap().body() == &body[..]);
+                let message = subscription.recv().await.unwrap();
+                assert!(message.body() == &body[..]);
+                message.ack().await.unwrap();
             }
         }
     })
@@ -110,7 +112,9 @@ async fn messages_pass_over_tls() {
         let mut subscription = client.subscribe("/queue/a").await.unwrap();
         let body = vec![b'x'; 1 << 20];
         client.send("/queue/a").body(body.clone()).await.unwrap();
-        assert!(subscription.next().await.unwrap().body() == &body[..]);
+        let message = subscription.recv().await.unwrap();
+        assert!(message.body() == &body[..]);
+        message.ack().await.unwrap();
         client.disconnect().await;
     })
     .await;

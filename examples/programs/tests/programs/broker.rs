@@ -123,8 +123,10 @@ impl Broker {
         let mut messages = self.client.subscribe(queue).await.unwrap();
         let mut bodies = Vec::new();
         let mut limit = LIMIT;
-        while let Ok(message) = timeout(limit, messages.next()).await {
-            let body = String::from_utf8(message.unwrap().body().to_vec()).unwrap();
+        while let Ok(message) = timeout(limit, messages.recv()).await {
+            let message = message.unwrap();
+            let body = String::from_utf8(message.body().to_vec()).unwrap();
+            message.ack().await.unwrap();
             if body == "end" {
                 limit = Duration::from_millis(500);
             } else {

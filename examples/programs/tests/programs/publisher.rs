@@ -27,9 +27,10 @@ async fn program_publishes_a_persistent_message(broker: &Broker) {
     let end = Program::start(PUBLISHER, &broker.rename_queue("/queue/a", &queue)).end();
     assert!(end.is_success() && end.stderr.is_empty(), "{end:?}");
     let mut messages = broker.client.subscribe(queue).await.unwrap();
-    let message = timeout(LIMIT, messages.next()).await.unwrap().unwrap();
+    let message = timeout(LIMIT, messages.recv()).await.unwrap().unwrap();
     assert_eq!(message.body(), "hello");
     assert_eq!(message.header("persistent").as_deref(), Some("true"));
+    message.ack().await.unwrap();
 }
 
 on_every_broker!(confirmed_messages_are_stored_without_close);
