@@ -1,6 +1,6 @@
 //! Does one job, and leaves all later ones in the queue.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
-use stomp_tokio::{AckMode, Address, Client, Config, Error, Message, Subscription};
+use stomp_tokio::{Address, Client, Config, Error, Message, Subscription};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -11,7 +11,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     client.send("/queue/tasks").body("task 1").await?;
 
     let mut jobs = subscribe(&client, "/queue/tasks").await?;
-    let job = jobs.next().await.ok_or("subscription ended")?;
+    let job = jobs.recv().await?;
     println!("{:?}", job.body()); // Finish the job first: the next one can start elsewhere.
     stop_after(&client, jobs, &job).await?;
     client.disconnect().await;
@@ -19,7 +19,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 pub(crate) async fn subscribe(client: &Client, queue: &str) -> Result<Subscription, Error> {
-    client.subscribe(queue).ack_mode(AckMode::ClientIndividual).prefetch(1).await
+    client.subscribe(queue).prefetch(1).await
 }
 
 /// Acknowledges the last job without letting another one in.

@@ -25,11 +25,12 @@ pub(crate) async fn read(
 ) -> Result<(), Error> {
     let (next, resume_at) = tokio::sync::watch::channel(0_u64);
     let start = move || vec![("x-stream-offset".into(), format!("offset={}", *resume_at.borrow()))];
-    let mut messages = client.subscribe(stream).ack_on_take().headers_from(start).await?;
+    let mut messages = client.subscribe(stream).prefetch(16).headers_from(start).await?;
     loop {
-        let message = messages.next().await.ok_or("subscription ended")?;
+        let message = messages.recv().await?;
         let offset: u64 = message.header("x-stream-offset").ok_or("not a stream")?.parse()?;
         if message.body() == "end" {
+            message.ack().await?;
             return Ok(());
         }
         // A message that was being processed during a reconnect arrives a second time.
@@ -37,5 +38,6 @@ pub(crate) async fn read(
             process(&message);
             next.send_replace(offset + 1);
         }
+        message.ack().await?;
     }
 }

@@ -9,7 +9,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut greetings = client.subscribe("/topic/greetings").await?;
     tokio::time::sleep(std::time::Duration::from_millis(500)).await; // Spring may reorder frames.
     client.send("/app/hello").body("Rust").await?;
-    println!("{:?}", greetings.next().await.ok_or("subscription ended")?.body());
+    let greeting = greetings.recv().await?;
+    println!("{:?}", greeting.body());
+    greeting.ack().await?;
     client.disconnect().await;
     Ok(())
 }

@@ -30,6 +30,7 @@ use core::time::Duration;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::sync::Arc;
 
 use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag, TextMergeStream};
@@ -37,9 +38,12 @@ use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
 use stomp_test::peer::ClosedPort;
 use stomp_tokio::{
-    Backoff, Client, Config, ConnectError, ConnectionEvent, HeartBeat, Profile, SendError, testing,
+    Backoff, Client, Config, ConnectError, ConnectionEvent, HeartBeat, Message, Profile, SendError,
+    Subscription, WorkerError, testing,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional, duplex};
+use tokio::io::{
+    AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional, duplex,
+};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::sync::Notify;
@@ -49,6 +53,13 @@ use tokio::time::sleep;
 /// Fails a test that hangs.
 async fn with_timeout<T>(test: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), test).await.unwrap()
+}
+
+/// Receives a message and acknowledges it.
+async fn take(subscription: &mut Subscription) -> Message {
+    let message = with_timeout(subscription.recv()).await.unwrap();
+    message.ack().await.unwrap();
+    message
 }
 
 /// Starts stomp-broker in this process, and returns its address.
@@ -158,7 +169,10 @@ async fn assert_prints(name: &str, url: &str, bodies: &[&str]) {
 
 #[tokio::test]
 async fn the_first_program_receives_its_greeting() {
-    assert_prints("greet", &local_url(start_broker().await), &["hello"]).await;
+    let url = local_url(start_broker().await);
+    assert_prints("greet", &url, &["hello"]).await;
+    let client = Client::connect(&url).await.unwrap();
+    assert_eq!(remaining_jobs(&client, "/queue/greetings").await, [""; 0]);
 }
 
 /// `anyhow::Error` converts from any error type with these bounds.
@@ -177,6 +191,18 @@ async fn connect_works_with_a_boxed_error_and_with_anyhow() {
     let url = local_url(start_broker().await);
     assert!(connect::<Any>(&url).await.unwrap().state().is_connected());
     assert!(connect::<Box<dyn core::error::Error>>(&url).await.unwrap().state().is_connected());
+}
+
+#[tokio::test]
+async fn the_recipe_for_a_refused_login_prints_each_message() {
+    let url = local_url(start_broker().await);
+    let client = Client::connect(&url).await.unwrap();
+    send_jobs(&client, "/queue/news", &["one", "two"]).await;
+    let mut program = example("refused_login", &url).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(program.stdout.take().unwrap()).lines();
+    for expected in [r#"b"one""#, r#"b"two""#] {
+        assert_eq!(with_timeout(lines.next_line()).await.unwrap().as_deref(), Some(expected));
+    }
 }
 
 #[tokio::test]
@@ -257,7 +283,7 @@ async fn the_worker_survives_broker_restarts() {
         for job in ["one", "two", "three"] {
             client.send("/queue/jobs").body(job).await.unwrap();
             // A job whose ACK was lost is redelivered, so its result can arrive twice.
-            while results.next().await.unwrap().body() != &job.to_ascii_uppercase() {}
+            while take(&mut results).await.body() != &job.to_ascii_uppercase() {}
             running.abort();
             running.await.unwrap_err();
             let is_lost = |event| matches!(event, ConnectionEvent::Disconnected { .. });
@@ -325,7 +351,7 @@ async fn the_worker_prints_the_escaped_destination_at_each_timeout() {
         requester.send("/queue/jobs").header("reply-to", REPLY_TO).await.unwrap();
     }
     tokio::spawn(worker::work(broker.config().receipt_timeout(Duration::from_secs(30))));
-    with_timeout(results.next()).await.unwrap();
+    take(&mut results).await;
     broker.pause();
     sleep(Duration::from_secs(100)).await;
 }
@@ -397,8 +423,7 @@ async fn activemq_worker_survives_a_requester_that_has_left() {
         client.send("/queue/jobs").header("reply-to", deleted).body("old").await.unwrap();
         let _worker = example("worker", &url("ACTIVEMQ")).spawn().unwrap();
         assert_eq!(client.request("/queue/jobs", "new").await.unwrap().body(), "NEW");
-        let mut failed = client.subscribe("/queue/jobs.failed").await.unwrap();
-        assert_eq!(failed.next().await.unwrap().body(), "old");
+        assert_eq!(remaining_jobs(&client, "/queue/jobs.failed").await, [""; 0]);
     })
     .await;
 }
@@ -441,7 +466,7 @@ async fn rabbitmq_stream_resumes_without_gaps_or_duplicates() {
         }
         client.send(&queue).body("end").await.unwrap();
         let mut received = Vec::new();
-        let process = |message: &stomp_tokio::Message| {
+        let process = |message: &Message| {
             received.push(message.body().clone());
             if received.len() % 200 == 1 {
                 cut.notify_waiters();
@@ -466,7 +491,7 @@ async fn remaining_jobs(client: &Client, queue: &str) -> Vec<bytes::Bytes> {
     send_jobs(client, queue, &["marker"]).await;
     let mut bodies = Vec::new();
     loop {
-        let job = jobs.next().await.unwrap();
+        let job = take(&mut jobs).await;
         if job.body() == "marker" {
             jobs.unsubscribe().await.unwrap();
             return bodies;
@@ -507,7 +532,7 @@ async fn assert_stopping_strands_no_job(url: &str, kind: &str) {
             let mut busy = Vec::new();
             for (worker, expected) in workers.iter().zip(round) {
                 let mut jobs = last_job::subscribe(worker, &queue).await.unwrap();
-                let job = jobs.next().await.unwrap();
+                let job = jobs.recv().await.unwrap();
                 assert_eq!(job.body(), expected, "{url} {kind}");
                 // A job that was returned once would be stranded the next time.
                 assert_ne!(job.header("redelivered").as_deref(), Some("true"), "{url} {kind}");
@@ -545,10 +570,10 @@ async fn assert_standby_continues(url: &str, queue: &str, redelivers: bool) {
     let standby = Client::connect(url).await.unwrap();
     let mut jobs = last_job::subscribe(&active, queue).await.unwrap();
     send_jobs(&active, queue, &["0"]).await;
-    let mut job = jobs.next().await.unwrap();
+    let mut job = jobs.recv().await.unwrap();
     if redelivers {
         job.nack().await.unwrap();
-        job = jobs.next().await.unwrap();
+        job = jobs.recv().await.unwrap();
     }
     send_jobs(&active, queue, &["1", "2", "3"]).await;
     let mut later = standby.subscribe(queue).await.unwrap();
@@ -556,7 +581,7 @@ async fn assert_standby_continues(url: &str, queue: &str, redelivers: bool) {
     last_job::stop_after(&active, jobs, &job).await.unwrap();
     active.disconnect().await;
     for expected in ["1", "2", "3"] {
-        assert_eq!(later.next().await.unwrap().body(), expected, "{url} {queue}");
+        assert_eq!(take(&mut later).await.body(), expected, "{url} {queue}");
     }
     later.unsubscribe().await.unwrap();
     assert_eq!(remaining_jobs(&standby, queue).await, [""; 0], "{url} {queue}");
@@ -576,14 +601,20 @@ async fn the_worker_moves_a_job_whose_result_queue_is_full_or_exits_without_losi
         let backoff = Backoff { first: delay, longest: delay, ..Backoff::default() };
         let config = Config::new(url.parse().unwrap()).backoff(backoff);
         let error = with_timeout(worker::work(config)).await.unwrap_err();
-        match (server, error.downcast_ref()) {
-            ("RABBITMQ", Some(SendError::Unknown { .. }))
-            | ("GATEWAY", Some(SendError::Rejected { .. })) => {}
-            _ => panic!("{server}: {error}"),
+        let Some(WorkerError::DeadLetter { job: Some(result), forward }) = error.downcast_ref()
+        else {
+            panic!("{server}: {error}");
+        };
+        for refusal in [result, forward] {
+            match (server, refusal) {
+                ("RABBITMQ", SendError::Unknown { .. })
+                | ("GATEWAY", SendError::Rejected { .. }) => {}
+                _ => panic!("{server}: {error}"),
+            }
         }
         for (queue, body) in [("results", "DONE"), ("jobs.failed", "moved"), ("jobs", "kept")] {
             let mut messages = client.subscribe(format!("/queue/{queue}")).await.unwrap();
-            assert_eq!(with_timeout(messages.next()).await.unwrap().body(), body, "{server}");
+            assert_eq!(take(&mut messages).await.body(), body, "{server}");
             messages.unsubscribe().await.unwrap();
         }
         client.disconnect().await;

@@ -1,4 +1,5 @@
-//! Runs the program of the guide's "Stopping", and counts what the queue holds afterwards.
+//! Runs the README's worker that stops, and the steps of the guide's "Stopping". Each test counts
+//! what the queue holds afterwards.
 
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../../examples/stop.rs"]
@@ -9,11 +10,13 @@ use core::time::Duration;
 use stomp_tokio::testing::Broker;
 use tokio::time::{Instant, sleep};
 
-use crate::with_timeout;
+use crate::{take, with_timeout};
 
 const QUEUE: &str = "/queue/jobs";
-/// The program needs 100 ms for a job, so at this time it is in the middle of the third.
-const DURING_THIRD_JOB: Duration = Duration::from_millis(250);
+/// How many jobs the program runs at a time.
+const CONCURRENCY: usize = 8;
+/// The program needs 100 ms for a job, so at this time it is in the middle of its third round.
+const DURING_THIRD_ROUND: Duration = Duration::from_millis(250);
 
 /// Works on a queue of 100 jobs until `stop` completes, and returns how many are left.
 async fn jobs_left_after(stop: impl AsyncFnOnce(&Broker)) -> usize {
@@ -31,20 +34,50 @@ async fn jobs_left_after(stop: impl AsyncFnOnce(&Broker)) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_running_job_and_the_buffered_ones_are_finished() {
-    let left = jobs_left_after(async |_| sleep(DURING_THIRD_JOB).await).await;
-    // Seven jobs are buffered, and the ACK of the third can let an eighth in before `drain`.
-    assert!([100 - 3 - 7, 100 - 3 - 8].contains(&left), "{left}");
+async fn the_running_jobs_are_finished() {
+    let left = jobs_left_after(async |_| sleep(DURING_THIRD_ROUND).await).await;
+    assert_eq!(left, 100 - 3 * CONCURRENCY);
 }
 
 #[tokio::test(start_paused = true)]
-async fn stale_jobs_are_skipped_during_an_outage() {
+async fn a_job_that_keeps_failing_is_moved() {
+    let left = jobs_left_after(async |broker| {
+        broker.put(QUEUE, &b"\xff"[..]);
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(broker.waiting("/queue/jobs.failed"), 1);
+    });
+    assert_eq!(left.await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_loop_returns_its_buffered_jobs_unless_it_drains() {
+    for (drains, left) in [(false, 4), (true, 0)] {
+        let broker = Broker::strict();
+        (0..5).for_each(|_| broker.put(QUEUE, "job"));
+        let client = broker.config().connect().await.unwrap();
+        let mut jobs = client.subscribe(QUEUE).prefetch(8).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        take(&mut jobs).await;
+        if drains {
+            jobs.drain();
+            while let Ok(job) = jobs.recv().await {
+                job.ack().await.unwrap();
+            }
+        }
+        drop(jobs);
+        client.disconnect().await;
+        assert_eq!([broker.waiting(QUEUE), broker.unacknowledged(QUEUE)], [left, 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_does_not_delay_the_stop() {
     let start = Instant::now();
     let left = jobs_left_after(async |broker| {
-        sleep(DURING_THIRD_JOB).await;
+        sleep(DURING_THIRD_ROUND).await;
         broker.stop();
     });
-    assert_eq!(left.await, 100 - 2);
+    assert_eq!(left.await, 100 - 2 * CONCURRENCY);
     assert!(start.elapsed() < Duration::from_millis(400), "{:?}", start.elapsed());
 }
 
@@ -52,7 +85,7 @@ async fn stale_jobs_are_skipped_during_an_outage() {
 async fn an_idle_worker_stops_after_it_has_reconnected() {
     for end_session in [Broker::cut, Broker::restart] {
         let left = jobs_left_after(async |broker| {
-            sleep(DURING_THIRD_JOB).await;
+            sleep(DURING_THIRD_ROUND).await;
             end_session(broker);
             sleep(Duration::from_secs(30)).await;
         });
@@ -66,10 +99,10 @@ async fn the_worker_fails_if_its_subscription_ends() {
     let client = broker.config().connect().await.unwrap();
     let work = with_timeout(stop::work(client.clone(), QUEUE, core::future::pending::<()>()));
     let (result, ()) = tokio::join!(work, async {
-        sleep(DURING_THIRD_JOB).await;
+        sleep(DURING_THIRD_ROUND).await;
         client.disconnect().await;
     });
-    assert_eq!(result.unwrap_err().to_string(), "subscription ended");
+    assert_eq!(result.unwrap_err().to_string(), "subscription ended: client is closed");
 }
 
 /// Runs the program as a process, and sends it the signal of Ctrl-C.
@@ -85,8 +118,8 @@ mod on_a_signal {
     use crate::backlog::{RUNS, consume};
     use crate::{example, local_url, start_broker, url, with_timeout};
 
-    /// The program would need longer for these than the test may take.
-    const JOBS: usize = 700;
+    /// A run usually finishes 16 jobs, so this leaves enough for signals that arrive late.
+    const JOBS: usize = 3000;
     /// A run takes about a second, so this many overlap.
     const WORKERS: usize = 5;
 
@@ -147,7 +180,7 @@ mod on_a_signal {
         let mut lines = BufReader::new(worker.stdout.take().unwrap()).lines();
         let mut finished = Vec::new();
         while let Some(line) = lines.next_line().await.unwrap() {
-            finished.push(line.trim_matches(['b', '"']).parse().unwrap());
+            finished.push(line.parse().unwrap());
             if finished.len() == 3 {
                 let kill = format!("kill -INT {}", worker.id().unwrap());
                 assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
