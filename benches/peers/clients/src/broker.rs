@@ -36,7 +36,9 @@ fn serve(socket: &TcpStream, kind: Loop, count: usize) -> io::Result<()> {
     let (receipt, id) = (Finder::new("\nreceipt:"), Finder::new("\nid:"));
     let (mut frame, mut message_start) = (Vec::new(), String::new());
     let (mut completed, mut delivered, mut credit) = (0, 0, 0);
-    while completed < count {
+    // A worker returns only after the receipt of its UNSUBSCRIBE.
+    let mut expects_unsubscribe = matches!(kind, Loop::Worker(_));
+    while completed < count || expects_unsubscribe {
         if !input.buffer().contains(&0) {
             output.flush()?;
         }
@@ -52,6 +54,7 @@ fn serve(socket: &TcpStream, kind: Loop, count: usize) -> io::Result<()> {
                 (completed, credit) =
                     if matches!(kind, Loop::Next(_)) { (count, count) } else { (0, kind.window()) };
             }
+            b"UNSUBSCRIBE" => expects_unsubscribe = false,
             other => panic!("unexpected frame or end of stream: \"{}\"", other.escape_ascii()),
         }
         if let Some(id) = header(&frame, &receipt) {

@@ -1,12 +1,14 @@
 //! The measured loops, written once for each client.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::collections::{HashMap, VecDeque};
+use std::convert::Infallible;
 use std::time::Duration;
 
 use async_stomp::{FromServer, Message, ToServer};
 use futures_util::{FutureExt, SinkExt, StreamExt, stream};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::bodies::{BODY, Bodies};
 
@@ -20,8 +22,10 @@ pub(crate) const WINDOW: usize = 1000;
 pub(crate) enum Loop {
     /// Receives in `auto` mode.
     Next(Bodies),
-    /// Receives in stomp-tokio's default mode with this prefetch, so `next` acknowledges.
+    /// Receives in stomp-tokio's default mode with this prefetch, and acknowledges each message.
     Queue(Bodies, u16),
+    /// Does the same with stomp-tokio's worker, whose concurrency is also its prefetch.
+    Worker(u16),
     /// Receives and acknowledges each message, with a prefetch of [`WINDOW`].
     Ack,
     /// Sends without receipts, and awaits each call.
@@ -49,7 +53,7 @@ pub(crate) type Job = (&'static str, Loop, Style);
 
 const NEXT: Job = ("next", Loop::Next(Bodies::Fixed(BODY.len())), Style::Usual);
 
-pub(crate) const JOBS: [Job; 18] = [
+pub(crate) const JOBS: [Job; 22] = [
     NEXT,
     ("next-1kB", Loop::Next(Bodies::Fixed(1000)), Style::Usual),
     ("next-30kB", Loop::Next(Bodies::Fixed(30_000)), Style::Usual),
@@ -57,7 +61,11 @@ pub(crate) const JOBS: [Job; 18] = [
     ("next-1MB", Loop::Next(Bodies::Fixed(1_000_000)), Style::Usual),
     ("next-mix", Loop::Next(Bodies::Mix), Style::Usual),
     ("queue-1", Loop::Queue(Bodies::Fixed(BODY.len()), 1), Style::Usual),
+    ("worker-1", Loop::Worker(1), Style::Usual),
+    ("queue-8", Loop::Queue(Bodies::Fixed(BODY.len()), 8), Style::Usual),
+    ("worker-8", Loop::Worker(8), Style::Usual),
     ("queue-1000", Loop::Queue(Bodies::Fixed(BODY.len()), 1000), Style::Usual),
+    ("worker-1000", Loop::Worker(1000), Style::Usual),
     ("queue-1-100kB", Loop::Queue(Bodies::Fixed(100_000), 1), Style::Usual),
     ("queue-1000-100kB", Loop::Queue(Bodies::Fixed(100_000), 1000), Style::Usual),
     ("ack", Loop::Ack, Style::Usual),
@@ -77,7 +85,7 @@ impl Loop {
     pub(crate) fn window(self) -> usize {
         match self {
             Self::OneByOne => 1,
-            Self::Queue(_, prefetch) => prefetch.into(),
+            Self::Queue(_, prefetch) | Self::Worker(prefetch) => prefetch.into(),
             _ => WINDOW,
         }
     }
@@ -98,7 +106,7 @@ impl Loop {
                 (300_000_000 / len).min(100_000)
             }
             Self::Next(Bodies::Mix) => 3000,
-            Self::OneByOne => 10_000,
+            Self::OneByOne | Self::Worker(1) => 10_000,
             _ => 100_000,
         }
     }
@@ -128,7 +136,7 @@ impl Client {
     pub(crate) fn runs(self, kind: Loop, style: Style) -> bool {
         match self {
             Self::Ours => true,
-            _ if matches!(kind, Loop::Queue(..)) => false,
+            _ if matches!(kind, Loop::Queue(..) | Loop::Worker(_)) => false,
             Self::AsyncStomp => true,
             Self::OurDriver => style == Style::Usual && kind != Loop::Start,
             Self::Iridium => style == Style::Usual,
@@ -168,14 +176,26 @@ async fn ours(address: &str, kind: Loop, count: usize) -> Connection {
             };
             let mut messages = request.await.unwrap();
             for number in 0..count {
-                let message = messages.next().await.unwrap();
+                let message = messages.recv().await.unwrap();
                 assert_eq!(message.body().len(), kind.body(number).len());
-                // No further `next` acknowledges the last message.
-                if kind == Loop::Ack || number + 1 == count {
+                if !matches!(kind, Loop::Next(_)) {
                     message.ack().await.unwrap();
                 }
             }
             return Box::new((client, messages));
+        }
+        Loop::Worker(concurrency) => {
+            let (handled, done) = (Cell::new(0), Notify::new());
+            let handler = async |job: &stomp_tokio::Message| {
+                assert_eq!(job.body().len(), BODY.len());
+                handled.set(handled.get() + 1);
+                if handled.get() == count {
+                    done.notify_one();
+                }
+                Ok::<(), Infallible>(())
+            };
+            let worker = client.subscribe(QUEUE).worker().concurrency(concurrency);
+            worker.until(done.notified()).run(handler).await.unwrap();
         }
         Loop::NoReceipt => {
             for _ in 0..count {
@@ -211,7 +231,9 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
         Frame::new("SEND").header("destination", QUEUE).header("persistent", "true").set_body(BODY)
     };
     match kind {
-        Loop::Queue(..) => unreachable!("only stomp-tokio's `Client` has this mode"),
+        Loop::Queue(..) | Loop::Worker(_) => {
+            unreachable!("only stomp-tokio's `Client` has this mode")
+        }
         Loop::Next(_) | Loop::Ack => {
             let mode = if kind == Loop::Ack { AckMode::ClientIndividual } else { AckMode::Auto };
             // It does not stop reading, and by default ends a subscription that is 1,024 behind.
@@ -254,7 +276,9 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
 async fn async_stomp(address: &str, kind: Loop, style: Style, count: usize) -> Connection {
     let mut client = connect_async_stomp(address).await;
     match kind {
-        Loop::Queue(..) => unreachable!("only stomp-tokio's `Client` has this mode"),
+        Loop::Queue(..) | Loop::Worker(_) => {
+            unreachable!("only stomp-tokio's `Client` has this mode")
+        }
         Loop::Next(_) | Loop::Ack => {
             let ack = (kind == Loop::Ack).then_some(async_stomp::AckMode::ClientIndividual);
             let request = ToServer::Subscribe { destination: QUEUE.into(), id: "1".into(), ack };

@@ -32,8 +32,9 @@ A job is named RUNTIME/LOOP/CLIENT:
               confirmed-results, start, one-by-one: with bodies of 100 bytes
               next-1kB, next-30kB, next-100kB, next-1MB: with larger bodies
               next-mix: with log-uniform sizes from 100 bytes to 1 MB
-              queue-1, queue-1000, queue-1-100kB, queue-1000-100kB: the default mode
-              with that prefetch
+              queue-1, queue-8, queue-1000, queue-1-100kB, queue-1000-100kB: recv and
+              ack in the default mode, with that prefetch
+              worker-1, worker-8, worker-1000: the worker, with that concurrency
   CLIENT      stomp-tokio-driver, async-stomp, stomp-tokio-client, iridium-stomp";
 
 /// A round that takes longer has stalled or lost messages.
