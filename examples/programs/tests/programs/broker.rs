@@ -88,7 +88,7 @@ impl Broker {
     /// Returns a destination for which the broker refuses a SEND.
     pub(crate) fn forbidden(&self) -> &'static str {
         match self.kind {
-            Kind::ActiveMq => "/remote-temp-queue/ID\\cgone-1\\c1\\c1",
+            Kind::ActiveMq => "/queue/secret",
             _ => "/exchange/missing/key",
         }
     }

@@ -52,10 +52,8 @@ async fn refused_send_has_the_reason_and_ends_the_publisher(broker: &Broker) {
     let queue = broker.queue().await;
     let mut publisher = Publisher::open(broker.socket(), "/", GUEST, LIMIT).unwrap();
     publisher.publish(&queue, b"before").unwrap();
-    // The publisher escapes the colons itself.
-    let forbidden = broker.forbidden().replace("\\c", ":");
-    let error = publisher.publish(&forbidden, b"refused").unwrap_err().to_string();
-    let cause = if broker.kind == Kind::ActiveMq { "gone" } else { "missing" };
+    let error = publisher.publish(broker.forbidden(), b"refused").unwrap_err().to_string();
+    let cause = if broker.kind == Kind::ActiveMq { "not authorized" } else { "missing" };
     assert!(error.starts_with("broker reported") && error.contains(cause), "{error}");
     publisher.publish(&queue, b"after").unwrap_err();
     publisher.close().unwrap_err();

@@ -6,10 +6,14 @@
 import java.io.File;
 import java.io.IOException;
 import java.util.List;
+import org.apache.activemq.broker.BrokerPlugin;
+import org.apache.activemq.broker.BrokerPluginSupport;
 import org.apache.activemq.broker.BrokerService;
+import org.apache.activemq.broker.ProducerBrokerExchange;
 import org.apache.activemq.broker.region.policy.ConstantPendingMessageLimitStrategy;
 import org.apache.activemq.broker.region.policy.PolicyEntry;
 import org.apache.activemq.broker.region.policy.PolicyMap;
+import org.apache.activemq.command.Message;
 import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
 
 public class ActiveMq {
@@ -32,7 +36,20 @@ public class ActiveMq {
         broker.waitUntilStopped();
     }
 
+    /** Denies sending to `secret` as the authorization plugin does, which would need a login from every client. */
+    static class AccessControl extends BrokerPluginSupport {
+        @Override
+        public void send(ProducerBrokerExchange exchange, Message message) throws Exception {
+            if (message.getDestination().getPhysicalName().equals("secret")) {
+                throw new SecurityException("User guest is not authorized to write to: " + message.getDestination());
+            }
+            super.send(exchange, message);
+        }
+    }
+
     static void configure(BrokerService broker, File data) throws IOException {
+        broker.setPlugins(new BrokerPlugin[] {new AccessControl()});
+
         var limit = new ConstantPendingMessageLimitStrategy();
         limit.setLimit(1000);
         var topics = new PolicyEntry();
