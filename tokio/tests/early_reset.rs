@@ -90,7 +90,7 @@ async fn broker_stores_the_last_message() {
     let (_, address) = broker.addresses().next().unwrap();
     tokio::spawn(broker.run(pending()));
     let reader = Config::new(address_of(address)).connect().await.unwrap();
-    let mut messages = reader.subscribe("/queue/a").await.unwrap();
+    let mut messages = reader.subscribe("/queue/a").ack_on_take().await.unwrap();
     for refusal in REFUSALS {
         let sender = TcpStream::connect(address).unwrap();
         let frames = "CONNECT\n\n\0SEND\ndestination:/queue/a\n\nlast\0";

@@ -92,7 +92,7 @@ async fn backlog_passes_between_the_tls_listeners_of_stomp_broker() {
             for body in &bodies {
                 sender.send(&queue).body(body.clone()).await.unwrap();
             }
-            let mut subscription = receiver.subscribe(&queue).await.unwrap();
+            let mut subscription = receiver.subscribe(&queue).ack_on_take().await.unwrap();
             for body in &bodies {
                 let message = subscription.recv().await.unwrap();
                 assert!(message.body() == &body[..]);

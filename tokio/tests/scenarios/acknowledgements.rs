@@ -27,7 +27,8 @@ pub(crate) async fn three_jobs(
 ) -> (Subscription, [Message; 3]) {
     let mut jobs = connection.confirm_subscribe(client.subscribe("/a").ack_mode(mode)).await;
     for id in ["a", "b", "c"] {
-        connection.deliver("1", id).await;
+        // ActiveMQ gets a NACK only for a persistent message.
+        connection.deliver_with("1", id, "persistent:true\n").await;
     }
     let messages = [jobs.next().await, jobs.next().await, jobs.next().await];
     (jobs, messages.map(Option::unwrap))

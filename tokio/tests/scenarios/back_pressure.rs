@@ -181,7 +181,9 @@ async fn explicit_stop_reading_keeps_the_subscription_of_a_paused_reader() {
         let mut jobs = jobs.max_parked_len(limit).await.unwrap();
         sleep(secs(600)).await;
         for number in 0..JOBS {
-            assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), &job(number));
+            let message = within_a_second(jobs.next()).await.unwrap();
+            assert_eq!(message.body(), &job(number));
+            within_a_second(message.ack()).await.unwrap();
         }
     }
 }
@@ -388,7 +390,7 @@ async fn reading_resumes_only_when_no_subscription_is_full() {
 async fn heart_beats_continue_while_reading_is_paused() {
     let config = config().heart_beat(HeartBeat { outgoing: 200, incoming: 0 });
     let (client, _peer, mut connection) = start_as(config, "heart-beat:0,200\n").await;
-    let mut full = connection.confirm_subscribe(client.subscribe("/queue/a").capacity(2)).await;
+    let mut full = connection.confirm_subscribe(client.subscribe("/topic/a").capacity(2)).await;
     for number in 0..10 {
         connection.deliver("1", &number.to_string()).await;
     }

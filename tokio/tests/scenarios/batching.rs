@@ -100,18 +100,18 @@ async fn bursts_share_writes_and_their_tail_needs_no_flush() {
 
 #[tokio::test(start_paused = true)]
 async fn default_mode_writes_a_single_ack_at_once_and_many_together() {
-    for (prefetch, expected) in [(1, 999..1000), (1000, 1..60)] {
+    for (prefetch, expected) in [(1, 1000..1001), (1000, 1..60)] {
         let (client, writes) = recorded(1000).await;
         let mut jobs = client.subscribe("/queue/jobs").prefetch(prefetch).await.unwrap();
         writes.take();
         let start = tokio::time::Instant::now();
         for _ in 0..1000 {
-            jobs.next().await.unwrap();
+            jobs.next().await.unwrap().ack().await.unwrap();
         }
         assert_eq!(start.elapsed(), Duration::ZERO, "an ACK waited for a timer");
         run_until_idle().await;
         let writes = writes.take();
-        assert_eq!(writes.concat().matches("ACK\n").count(), 999);
+        assert_eq!(writes.concat().matches("ACK\n").count(), 1000);
         assert!(expected.contains(&writes.len()), "{prefetch}: {} writes", writes.len());
     }
 }
@@ -153,7 +153,8 @@ async fn busy_reader_does_not_stop_heart_beats_or_acks() {
     for acks in [false, true] {
         let (client, writes) = recorded(60).await;
         let jobs = client.subscribe("/queue/jobs");
-        let mut jobs = if acks { jobs.ack_on_take() } else { jobs }.await.unwrap();
+        let mut jobs =
+            if acks { jobs.ack_on_take() } else { jobs.ack_mode(AckMode::Auto) }.await.unwrap();
         run_until_idle().await;
         for _ in 0..5 {
             writes.take();
@@ -171,7 +172,8 @@ async fn busy_reader_of_large_messages_does_not_stop_heart_beats_or_acks() {
     for acks in [false, true] {
         let (client, writes) = recorded_with_body(60, &"x".repeat(30_000)).await;
         let jobs = client.subscribe("/queue/jobs");
-        let mut jobs = if acks { jobs.ack_on_take() } else { jobs }.await.unwrap();
+        let mut jobs =
+            if acks { jobs.ack_on_take() } else { jobs.ack_mode(AckMode::Auto) }.await.unwrap();
         for _ in 0..5 {
             writes.take();
             for _ in 0..if acks { 2 } else { 12 } {

@@ -1,10 +1,8 @@
-//! A subscription without a chosen mode acknowledges a queue's message once its reader has finished it.
-
-use core::future::pending;
+//! Without a chosen mode, only `ack` or a commit consumes a queue's message.
 
 use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, Client, Error, Profile, Subscribe, Subscription, Version};
+use stomp_tokio::{AckMode, Client, EndReason, Error, Profile, Subscribe, Subscription, Version};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
@@ -15,10 +13,10 @@ use crate::peer::{
     start_as, within_a_second,
 };
 
-const QUEUE: &str = "/queue/a";
+pub(crate) const QUEUE: &str = "/queue/a";
 
 /// Subscribes to a queue with the jobs `0..count`.
-async fn worker(count: usize) -> (Broker, Client, Subscription) {
+pub(crate) async fn queue_of(count: usize) -> (Broker, Client, Subscription) {
     let broker = Broker::strict();
     (0..count).for_each(|job| broker.put(QUEUE, job.to_string()));
     let client = broker.config().connect().await.unwrap();
@@ -26,7 +24,7 @@ async fn worker(count: usize) -> (Broker, Client, Subscription) {
     (broker, client, jobs)
 }
 
-async fn left_after_disconnect(broker: &Broker, client: &Client) -> usize {
+pub(crate) async fn left_after_disconnect(broker: &Broker, client: &Client) -> usize {
     client.disconnect().await;
     run_until_idle().await;
     assert!(client.state().is_disconnect_confirmed);
@@ -55,13 +53,13 @@ async fn mode_and_the_buffer_of_a_lost_session_depend_on_the_destination() {
         (RABBITMQ, "/exchange/a/b x-queue-name=q exclusive=false", Some("1"), true),
         (RABBITMQ, "/topic/a x-queue-name=q", Some("1"), true),
         (RABBITMQ, "/queue/a durable=false", Some("1"), true),
-        (RABBITMQ, "/queue/a auto-delete=true", None, true),
+        (RABBITMQ, "/queue/a auto-delete=true", Some("64"), true),
         (RABBITMQ, "/queue/a exclusive=true", None, true),
         (RABBITMQ, "/amq/queue/amq.rabbitmq.reply-to", None, true),
         (RABBITMQ, "/topic/a", None, true),
         (RABBITMQ, "/topic/a durable=false", None, true),
         (ACTIVEMQ, "a", Some("1"), false),
-        (ACTIVEMQ, "/topic/a activemq.subscriptionName=n", Some("1"), false),
+        (ACTIVEMQ, "/topic/a activemq.subscriptionName=n", Some("64"), false),
         (ACTIVEMQ, "/topic/a durable=true auto-delete=false", None, true),
         (ACTIVEMQ, "/temp-queue/a", None, true),
         (ARTEMIS, "/topic/a x-queue-name=q", None, true),
@@ -89,9 +87,10 @@ async fn mode_and_the_buffer_of_a_lost_session_depend_on_the_destination() {
         let first = within_a_second(jobs.next()).await.unwrap();
         assert_eq!(first.body() == "old", is_kept, "{text}");
         if is_kept {
-            assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), "new");
+            drop(first);
+            let second = within_a_second(jobs.next()).await.unwrap();
+            assert_eq!((&**second.body(), &*confirm_all(&mut connection).await), (&b"new"[..], ""));
         }
-        assert_eq!(confirm_all(&mut connection).await, "", "{text}");
     }
 }
 
@@ -119,35 +118,36 @@ async fn stomp_1_0_gets_client_mode() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn message_is_acknowledged_once_when_the_next_is_requested() {
+async fn message_is_settled_once_and_only_by_its_own_call() {
     let (client, _peer, mut connection) = start(config()).await;
-    let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
-    connection.deliver("1", "a").await;
-    drop(jobs.next().await);
-    drop(jobs.next()); // A future that is never polled requests nothing.
-    assert_eq!(confirm_all(&mut connection).await, "");
-    assert_pending(jobs.next()).await;
-    assert_pending(jobs.next()).await;
-    assert_eq!(confirm_all(&mut connection).await, "ACK:a");
-
-    connection.deliver("1", "b").await;
-    jobs.next().await.unwrap().ack().await.unwrap();
-    connection.deliver("1", "c").await;
-    jobs.next().await.unwrap().nack().await.unwrap();
-    connection.deliver("1", "d").await;
-    let last = StreamExt::next(&mut jobs).await.unwrap();
+    let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE).prefetch(3)).await;
+    let mut held = Vec::new();
+    for id in ["a", "b", "c"] {
+        connection.deliver_with("1", id, "reply-to:/queue/b\n").await;
+        held.push(jobs.recv().await.unwrap());
+    }
+    let [a, b, c] = held.try_into().unwrap();
+    a.reply().unwrap().no_receipt().await.unwrap();
+    assert_pending(jobs.recv()).await;
     assert_pending(StreamExt::next(&mut jobs)).await;
-    assert_eq!((last.ack().await, last.nack().await), (Ok(()), Err(Error::Stale)));
-    assert_eq!(confirm_all(&mut connection).await, "ACK:b NACK:c ACK:d");
+    assert_eq!(confirm_all(&mut connection).await, "SEND");
+
+    assert_eq!([c.ack().await, c.ack().await, c.nack().await], [Ok(()), Ok(()), Err(Error::Stale)]);
+    assert_eq!([b.nack().await, b.ack().await], [Ok(()), Err(Error::Stale)]);
+    drop((b, c));
+    assert_eq!(confirm_all(&mut connection).await, "ACK:c NACK:b");
+    assert_eq!(jobs.end_reason(), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn cancelled_calls_skip_no_job_and_acknowledge_none_unseen() {
-    let (broker, _client, mut jobs) = worker(300).await;
+    let (broker, _client, mut jobs) = queue_of(300).await;
     let mut seen = 0;
     while seen < 300 {
         if let Some(job) = jobs.next().now_or_never() {
-            assert_eq!(job.unwrap().body(), &seen.to_string());
+            let job = job.unwrap();
+            assert_eq!(job.body(), &seen.to_string());
+            job.ack().await.unwrap();
             seen += 1;
         }
         tokio::task::yield_now().await;
@@ -156,105 +156,100 @@ async fn cancelled_calls_skip_no_job_and_acknowledge_none_unseen() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_deliberate_end_acknowledges_the_job_in_hand() {
-    for (end, left) in [("drop", 3), ("unsubscribe", 2), ("disconnect", 2), ("drain", 2)] {
-        let (broker, client, mut jobs) = worker(3).await;
-        let _job = jobs.next().await.unwrap();
-        warnings();
+async fn no_end_acknowledges_the_job_in_hand() {
+    for end in ["drop", "unsubscribe", "disconnect", "drain"] {
+        let (broker, client, mut jobs) = queue_of(3).await;
+        jobs.recv().await.unwrap().ack().await.unwrap();
+        let _job = jobs.recv().await.unwrap();
         match end {
             "drop" => drop(jobs),
             "unsubscribe" => jobs.unsubscribe().await.unwrap(),
             "disconnect" => client.disconnect().await,
             _ => {
                 jobs.drain();
-                run_until_idle().await;
                 assert!(jobs.next().await.is_none());
                 drop(jobs);
             }
         }
-        assert_eq!(left_after_disconnect(&broker, &client).await, left, "{end}");
-        assert_eq!(warnings().contains("delivers that message again"), end == "drop", "{end}");
+        assert_eq!(left_after_disconnect(&broker, &client).await, 2, "{end}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn last_ack_through_a_relay_is_confirmed_before_another_frame_can_overtake_it() {
-    for (server, is_relayed) in [(RABBITMQ, true), ("", false)] {
-        for command in ["UNSUBSCRIBE", "DISCONNECT"] {
-            let config = config().profile(Profile::Spring);
-            let (client, _peer, mut connection) = start_as(config, server).await;
+async fn ack_through_a_relay_is_confirmed_before_unsubscribe_or_disconnect_can_overtake_it() {
+    // RabbitMQ can hide its name, but not the form of its session ids.
+    const HIDDEN: &str = "session:session-0123456789abcdefghijkl\n";
+    for (profile, server, is_relayed) in [
+        (Profile::Spring, RABBITMQ, true),
+        (Profile::Spring, HIDDEN, true),
+        (Profile::Spring, ACTIVEMQ, true),
+        (Profile::Spring, "", false),
+        (Profile::RabbitMq, RABBITMQ, false),
+    ] {
+        for end in ["drop", "unsubscribe", "disconnect"] {
+            let (client, _peer, mut connection) = start_as(config().profile(profile), server).await;
             let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
             connection.deliver("1", "a").await;
-            jobs.next().await.unwrap();
+            let job = jobs.recv().await.unwrap();
+            let acked = tokio::spawn(async move { job.ack().await });
+            let ack = connection.frame().await;
+            assert_eq!(header(&ack, "receipt").is_some(), is_relayed, "{server} {ack}");
+            assert_eq!(acked.is_finished(), !is_relayed);
+            let ending = client.clone();
             tokio::spawn(async move {
-                match command {
-                    "UNSUBSCRIBE" => jobs.unsubscribe().await.unwrap(),
-                    _ => client.disconnect().await,
+                match end {
+                    "drop" => drop(jobs),
+                    "unsubscribe" => jobs.unsubscribe().await.unwrap(),
+                    _ => ending.disconnect().await,
                 }
             });
-            let ack = connection.frame().await;
-            assert_eq!(header(&ack, "receipt").is_some(), is_relayed, "{ack}");
             if let Some(receipt) = header(&ack, "receipt") {
-                assert_eq!(connection.frame().await, "");
+                assert_eq!(connection.frame().await, "", "{server} {end}");
                 connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
             }
-            assert!(connection.frame().await.starts_with(command));
+            assert_eq!(within_a_second(acked).await.unwrap(), Ok(()));
+            let command = if end == "disconnect" { "DISCONNECT" } else { "UNSUBSCRIBE" };
+            assert!(connection.frame().await.starts_with(command), "{server} {end}");
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn disconnect_leaves_a_job_that_another_task_still_handles() {
-    for (is_finished, left) in [(false, 3), (true, 2)] {
-        let (broker, client, mut jobs) = worker(3).await;
-        tokio::spawn(async move {
-            let job = jobs.next().await.unwrap();
-            if is_finished {
-                drop(job);
+async fn transaction_consumes_its_jobs_only_if_it_commits() {
+    for (count, prefetch) in [(1, None), (4, Some(4))] {
+        for (commits, left) in [(true, 10 - count), (false, 10)] {
+            let broker = Broker::strict();
+            (0..10).for_each(|_| broker.put(QUEUE, "job"));
+            let client = broker.config().connect().await.unwrap();
+            let call = prefetch.into_iter().fold(client.subscribe(QUEUE), Subscribe::prefetch);
+            let mut jobs = call.await.unwrap();
+            let transaction = client.begin().await.unwrap();
+            for _ in 0..count {
+                transaction.ack(&within_a_second(jobs.recv()).await.unwrap()).await.unwrap();
             }
-            pending::<()>().await;
-        });
-        run_until_idle().await;
-        assert_eq!(left_after_disconnect(&broker, &client).await, left);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn holding_messages_does_not_stall_the_reader() {
-    let (broker, client, mut jobs) = worker(100).await;
-    let held: Vec<_> = within_a_second(jobs.by_ref().take(100).collect()).await;
-    assert_eq!((held.len(), left_after_disconnect(&broker, &client).await), (100, 0));
-}
-
-#[tokio::test(start_paused = true)]
-async fn transaction_keeps_the_acks_that_fit_into_the_prefetch_and_stalls_no_reader() {
-    // The transaction always keeps the last job, because no further one is requested.
-    for (prefetch, commits, left) in [(1, true, 0), (1, false, 1), (4, false, 4), (10, false, 10)] {
-        let broker = Broker::strict();
-        (0..10).for_each(|_| broker.put(QUEUE, "job"));
-        let client = broker.config().connect().await.unwrap();
-        let mut jobs = client.subscribe(QUEUE).prefetch(prefetch).await.unwrap();
-        let transaction = client.begin().await.unwrap();
-        for _ in 0..10 {
-            transaction.ack(&within_a_second(jobs.next()).await.unwrap()).await.unwrap();
+            if prefetch.is_some() {
+                assert_pending(jobs.recv()).await;
+            }
+            if commits { transaction.commit().await } else { transaction.abort().await }.unwrap();
+            let next = within_a_second(jobs.recv()).await;
+            assert_eq!(next.as_ref().err(), (!commits).then_some(&EndReason::Unacknowledged));
+            assert_eq!(left_after_disconnect(&broker, &client).await, left, "{count} {commits}");
         }
-        if commits {
-            transaction.commit().await.unwrap();
-        }
-        assert_eq!(left_after_disconnect(&broker, &client).await, left, "{prefetch}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn job_of_a_lost_session_comes_back_and_its_ack_succeeds() {
-    let (broker, client, mut jobs) = worker(2).await;
+    let (broker, client, mut jobs) = queue_of(2).await;
     let job = jobs.next().await.unwrap();
     broker.cut();
     sleep(secs(1)).await;
     assert_eq!((job.ack().await, job.nack().await), (Ok(()), Err(Error::ConnectionLost)));
-    assert_eq!(jobs.next().await.unwrap().body(), "0");
+    let again = jobs.recv().await.unwrap();
+    drop(job);
+    assert_eq!((&**again.body(), jobs.end_reason()), (&b"0"[..], None));
     assert_eq!(client.flush().await, Ok(()));
-    assert_eq!(left_after_disconnect(&broker, &client).await, 1);
+    assert_eq!(left_after_disconnect(&broker, &client).await, 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -289,7 +284,6 @@ async fn nack_on_artemis_keeps_the_job_unless_it_asks_to_discard() {
     let error = job.nack().await.unwrap_err().to_string();
     assert!(error.contains("`forward`") && error.contains("`nack_with("), "{error}");
     assert!(warnings().contains("stays unacknowledged"));
-    assert_pending(jobs.next()).await;
     assert_eq!(confirm_all(&mut connection).await, "");
     job.nack_with(&[("requeue", "false")]).await.unwrap();
     assert_eq!(confirm_all(&mut connection).await, "NACK:a");

@@ -72,6 +72,11 @@ async fn only_a_refusal_rejects_a_send_and_anything_else_can_be_resent() {
             let (client, mut peer, mut connection) = start(error.config().resend(resend)).await;
             let receipt = client.send("/queue/unquoted").start().await;
             error.replay(&mut connection).await;
+            if error.class == "harmless" {
+                assert_eq!(within_a_second(receipt).await, Ok(()));
+                assert_eq!((client.state().is_connected(), client.state().sessions), (true, 1));
+                continue;
+            }
             peer.accept().await.confirm().await;
             let result = within_a_second(receipt).await;
             if matches!(error.class, "refusal" | "temporary") {
@@ -119,7 +124,7 @@ async fn full_disk_ends_only_two_sessions_of_a_client_with_subscriptions() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_permanent_refusal_ends_a_resubscription() {
-    for error in RecordedError::all(false) {
+    for error in RecordedError::all(false).iter().filter(|error| error.class != "harmless") {
         let (client, mut peer, mut connection) = start(error.config()).await;
         let jobs = connection.confirm_subscribe(client.subscribe("/queue/unquoted")).await;
         drop(connection);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use stomp_proto::codec::ContentLength;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{Client, Message, Send, SendError, Undeliverable};
+use stomp_tokio::{AckMode, Client, Message, Send, SendError, Undeliverable};
 
 use crate::peer::{Connection, config, header, start, within_a_second};
 
@@ -23,7 +23,8 @@ impl Session {
 
     async fn receive_from(source: &str, headers: &str, body: &str) -> Self {
         let (client, _peer, mut connection) = start(config().receipts(false)).await;
-        let mut jobs = connection.confirm_subscribe(client.subscribe(source)).await;
+        let mut jobs =
+            connection.confirm_subscribe(client.subscribe(source).ack_mode(AckMode::Auto)).await;
         let head = format!("MESSAGE\nsubscription:1\nmessage-id:m\nack:m\ndestination:{source}");
         connection.write(&format!("{head}\n{headers}\n{body}\0")).await;
         let original = within_a_second(jobs.next()).await.unwrap();

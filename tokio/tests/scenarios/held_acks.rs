@@ -166,11 +166,12 @@ async fn acks_follow_the_commit_with_or_without_receipts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rabbitmq_gets_the_acks_before_commit_only_without_a_send_or_after_unsubscribe() {
+async fn rabbitmq_gets_the_acks_before_commit_only_without_a_send() {
     for (has_send, unsubscribes, frames) in [
         (true, false, "BEGIN SEND COMMIT ACK:a ACK:b ACK:c"),
         (false, false, "BEGIN ACK:a ACK:b ACK:c COMMIT"),
-        (true, true, "BEGIN SEND ACK:a ACK:b ACK:c UNSUBSCRIBE:1 COMMIT"),
+        (true, true, "BEGIN SEND COMMIT ACK:a ACK:b ACK:c UNSUBSCRIBE:1"),
+        (false, true, "BEGIN ACK:a ACK:b ACK:c UNSUBSCRIBE:1 COMMIT"),
     ] {
         let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
         let (jobs, [_, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;

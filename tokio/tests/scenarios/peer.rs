@@ -144,8 +144,13 @@ impl Connection {
 
     /// Sends a MESSAGE for the subscription `id`. The body is also its message id and ack id.
     pub(crate) async fn deliver(&mut self, id: &str, body: &str) {
+        self.deliver_with(id, body, "").await;
+    }
+
+    /// Like `deliver`, with these additional header lines.
+    pub(crate) async fn deliver_with(&mut self, id: &str, body: &str, headers: &str) {
         let head =
             format!("subscription:{id}\nmessage-id:{body}\nack:{body}\ndestination:/queue/a");
-        self.write(&format!("MESSAGE\n{head}\n\n{body}\0")).await;
+        self.write(&format!("MESSAGE\n{head}\n{headers}\n{body}\0")).await;
     }
 }

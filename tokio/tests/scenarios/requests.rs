@@ -36,7 +36,7 @@ async fn each_request_gets_its_own_reply_in_each_session_and_a_late_reply_is_dro
 async fn a_program_that_seeds_fastrand_does_not_get_the_reply_to_its_previous_run() {
     let broker = Broker::new();
     let service = broker.config().connect().await.unwrap();
-    let mut requests = service.subscribe("/queue/service").await.unwrap();
+    let mut requests = service.subscribe("/queue/service").ack_on_take().await.unwrap();
     let start_run = async || {
         fastrand::seed(7);
         broker.config().reply_queue("/queue/replies").connect().await.unwrap()

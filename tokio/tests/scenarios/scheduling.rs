@@ -61,7 +61,8 @@ async fn reader_with_a_backlog_lets_other_tasks_run() {
         broker.put("/queue/jobs", "job");
     }
     let client = broker.config().connect().await.unwrap();
-    let mut jobs = client.subscribe("/queue/jobs").capacity(2000).await.unwrap();
+    let jobs = client.subscribe("/queue/jobs").ack_mode(stomp_tokio::AckMode::Auto);
+    let mut jobs = jobs.capacity(2000).await.unwrap();
     run_until_idle().await;
     for _ in 0..5 {
         let other_task = tokio::spawn(async {});

@@ -263,7 +263,7 @@ async fn resent_message_that_times_out_does_not_block_the_next_one() {
 async fn concurrent_sends_beyond_max_pending_all_arrive() {
     let broker = Broker::new();
     let client = broker.config().max_pending(10).connect().await.unwrap();
-    let mut jobs = client.subscribe("/queue/a").await.unwrap();
+    let mut jobs = client.subscribe("/queue/a").ack_on_take().await.unwrap();
     let senders = try_join_all((0..500).map(|number: u32| {
         let client = client.clone();
         tokio::spawn(async move { client.send("/queue/a").body(number.to_string()).await.unwrap() })

@@ -456,7 +456,7 @@ async fn reused_id_gets_no_message_that_artemis_delivers_after_the_receipt() {
 
 async fn assert_reused_id_gets_no_late_message(server: &str) {
     let (client, mut peer, mut connection) = start_as(config(), server).await;
-    let subscribe = || client.subscribe("/a").id("jobs");
+    let subscribe = || client.subscribe("/topic/a").id("jobs");
     let (mut jobs, mut old_id) =
         (connection.confirm_subscribe(subscribe()).await, "jobs".to_owned());
     for _ in 0..2 {

@@ -23,7 +23,7 @@ use fastrand::Rng;
 use network::Network;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{Client, HeartBeat, Overflow, Resend, Version};
+use stomp_tokio::{Client, HeartBeat, Resend, Version};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use user::{Reports, User, text};
@@ -120,7 +120,7 @@ fn simulate(seed: u64) -> Outcome {
 }
 
 async fn echo(client: Client) {
-    let mut requests = client.subscribe(ECHO).await.unwrap();
+    let mut requests = client.subscribe(ECHO).ack_on_take().await.unwrap();
     while let Some(request) = requests.next().await {
         drop(request.reply().unwrap().body(request.body().clone()).await);
     }
@@ -287,7 +287,7 @@ impl Run {
         let reader = self.broker.config().connect().await.unwrap();
         let mut accounted_for = self.reports.acknowledged.clone();
         for queue in QUEUES {
-            let mut rest = reader.subscribe(queue).overflow(Overflow::Buffer).await.unwrap();
+            let mut rest = reader.subscribe(queue).ack_on_take().await.unwrap();
             while let Ok(Some(message)) = timeout(IDLE_TIME, rest.next()).await {
                 let body = text(message.body());
                 let is_consumed = self.reports.consumed.contains(&body);

@@ -146,7 +146,7 @@ fn large_messages_reuse_the_read_buffer() {
         let (_running, stopped) = std::sync::mpsc::channel::<()>();
         runtime.spawn_blocking(move || stopped.recv());
         runtime.block_on(async { tokio::time::pause() });
-        let subscribe = client.subscribe("/queue/a").header("body-len", body_len.to_string());
+        let subscribe = client.subscribe("/topic/a").header("body-len", body_len.to_string());
         let mut messages = runtime.block_on(subscribe.into_future()).unwrap();
         let mut receive_half = async || {
             for _ in 0..BURST / 2 {

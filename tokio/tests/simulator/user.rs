@@ -101,6 +101,7 @@ impl User {
         &mut self,
         call: impl IntoFuture<Output = Result<T, Error>>,
     ) -> Option<Result<T, Error>> {
+        let name = core::any::type_name_of_val(&call);
         let result = match self.rng.u8(..10) {
             0 => call.into_future().now_or_never(),
             1 => timeout(Duration::from_millis(self.rng.u64(..30)), call.into_future()).await.ok(),
@@ -111,7 +112,7 @@ impl User {
                     (RECEIPT_TIMEOUT + Duration::from_secs(1), "every call ends within its timeout")
                 };
                 let result = timeout(limit, call.into_future()).await.ok();
-                self.violations.check(result.is_some(), rule, self.name);
+                self.violations.check(result.is_some(), rule, name);
                 result
             }
         };
@@ -201,7 +202,8 @@ impl User {
         let (subscribe, mode) = match self.rng.u8(..5) {
             0 => (subscribe.ack_mode(AckMode::Client), Mode::Cumulative),
             1 => (subscribe.ack_on_take(), Mode::OnTake),
-            2 => (subscribe, Mode::Default),
+            2 if self.rng.bool() => (subscribe, Mode::Default),
+            2 => (subscribe.prefetch(self.rng.u16(1..30)), Mode::Default),
             _ => (subscribe.ack_mode(AckMode::ClientIndividual), Mode::Individual),
         };
         let subscribe = subscribe.capacity(1 << self.rng.u8(..12));
@@ -249,7 +251,7 @@ impl User {
 
     fn keep(&mut self, message: Message, mode: Mode) {
         // In the other modes a message can be consumed without a call of its own `ack`.
-        if mode != Mode::Individual {
+        if matches!(mode, Mode::Cumulative | Mode::OnTake) {
             self.reports.acknowledged.insert(text(message.body()));
         }
         self.messages.push((message, mode));
@@ -265,9 +267,7 @@ impl User {
                 1 => drop(self.call(message.nack()).await),
                 _ => {
                     self.reports.acknowledged.insert(text(message.body()));
-                    // In the default mode, `ack` also returns `Ok` if it comes too late.
-                    let is_certain = self.is_healthy && mode != Mode::Default;
-                    if self.call(message.ack()).await == Some(Ok(())) && is_certain {
+                    if self.call(message.ack()).await == Some(Ok(())) && self.is_healthy {
                         self.reports.consumed.insert(text(message.body()));
                     }
                 }
