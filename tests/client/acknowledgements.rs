@@ -47,6 +47,26 @@ fn ack_echoes_the_raw_header_values() {
     }
 }
 
+/// Artemis relays a producer's `ack` header, and then adds its own, which repeats `message-id`.
+#[test]
+fn ack_header_that_artemis_appends_wins_over_an_earlier_one() {
+    for (headers, expected) in [
+        ("ack:first\nack:m\n", "m"),
+        ("ack:first\nx:y\nack:m\ncontent-length:0\n", "m"),
+        ("ack:first\nack:other\nack:m\n", "m"),
+        ("ack:first\nack:other\n", "first"),
+        ("ack:first\nack:m\nx:y\ncontent-length:0\n", "first"),
+        ("ack:m\nack:other\n", "m"),
+        ("ack:first\n", "first"),
+    ] {
+        let mut app = ClientEnd::subscribed(V1_2, AckMode::Client);
+        let token = app
+            .token(format!("MESSAGE\nsubscription:0\nmessage-id:m\ndestination:/q\n{headers}\n\0"));
+        app.client.ack(&token).unwrap();
+        assert_eq!(app.written(), [format!("ACK\nid:{expected}\n\n\0")], "{headers}");
+    }
+}
+
 #[test]
 fn ack_on_1_0_trims_leading_whitespace_from_message_id() {
     let mut app = ClientEnd::subscribed(V1_0, AckMode::Client);
