@@ -31,6 +31,8 @@ use user::{Reports, User, text};
 const QUEUES: [&str; 3] = ["/queue/a", "/queue/b", "/queue/c"];
 /// A second client answers each request to this queue with the same body.
 const ECHO: &str = "/queue/echo";
+/// The workers forward their failed jobs to this queue.
+const FAILED: &str = "/queue/failed";
 const REFUSED: &str = "/queue/refused";
 /// In some runs the broker refuses this queue after the client has subscribed.
 const REFUSED_LATER: &str = "/queue/refused_later";
@@ -295,8 +297,14 @@ impl Run {
                 accounted_for.insert(body);
             }
         }
-        let bodies: Vec<_> =
-            self.broker.received().iter().map(|frame| text(frame.body())).collect();
+        let mut bodies = Vec::new();
+        for frame in self.broker.received() {
+            if frame.header("destination").as_deref() == Some(FAILED) {
+                accounted_for.insert(text(frame.body()));
+            } else {
+                bodies.push(text(frame.body()));
+            }
+        }
         let (mut seen, mut last) = (BTreeSet::new(), BTreeMap::new());
         for body in &bodies {
             let Some((sender, number)) = body.split_once(' ') else { continue };

@@ -3,14 +3,17 @@
 use core::future::IntoFuture;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 
 use fastrand::Rng;
 use futures_util::future::join_all;
 use futures_util::{FutureExt, StreamExt};
-use stomp_tokio::{AckMode, Client, Error, Message, SendError, Subscription, Transaction};
+use stomp_tokio::{
+    AckMode, Client, Error, Message, SendError, Subscription, Transaction, WorkerError,
+};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{ECHO, QUEUES, RECEIPT_TIMEOUT, REFUSED, Violations};
+use crate::{ECHO, FAILED, QUEUES, RECEIPT_TIMEOUT, REFUSED, Violations};
 
 /// Longer than the total delay of a healthy network, and shorter than any timer of the client.
 const NETWORK_DELAY: Duration = Duration::from_secs(4);
@@ -24,7 +27,7 @@ pub(crate) struct User {
     violations: Violations,
     last_number: u32,
     subscriptions: Vec<(Subscription, Mode)>,
-    messages: Vec<(Message, Mode)>,
+    messages: Vec<Message>,
     transactions: Vec<(Transaction, Vec<String>)>,
     pub(crate) reports: Reports,
 }
@@ -73,7 +76,7 @@ impl User {
     pub(crate) async fn work(mut self, until: Instant) -> Self {
         let client = self.client.clone();
         while Instant::now() < until {
-            match self.rng.u8(..19) {
+            match self.rng.u8(..20) {
                 0..=3 => self.send(&client).await,
                 4 => self.subscribe(&client).await,
                 5..=7 => self.read().await,
@@ -90,6 +93,7 @@ impl User {
                 15 => self.drain().await,
                 16 => drop(self.call(client.flush()).await),
                 17 => self.request(&client).await,
+                18 => self.run_worker(&client).await,
                 _ => sleep(Duration::from_millis(self.rng.u64(..60_000))).await,
             }
         }
@@ -221,6 +225,43 @@ impl User {
         }
     }
 
+    /// Runs a worker whose jobs take up to a second and can fail, until it stops or is dropped.
+    async fn run_worker(&mut self, client: &Client) {
+        let time = Duration::from_millis(self.rng.u64(..10_000));
+        let mut worker = client
+            .subscribe(self.rng.choice(QUEUES).unwrap())
+            .worker()
+            .concurrency(self.rng.u16(1..9))
+            .attempts(self.rng.u32(1..4))
+            .until(sleep(time));
+        if self.rng.bool() {
+            worker = worker.dead_letter(FAILED);
+        }
+        let (rng, finished) = (Mutex::new(self.rng.fork()), Mutex::new(Vec::new()));
+        let run = worker.run(async |job| {
+            let millis = rng.lock().unwrap().u64(..1000);
+            sleep(Duration::from_millis(millis)).await;
+            if millis % 5 == 0 {
+                return Err("failed");
+            }
+            finished.lock().unwrap().push(text(job.body()));
+            Ok(())
+        });
+        // A stop can wait for a job, two forwards, an ACK and UNSUBSCRIBE, and then flushes.
+        let wait = if self.is_healthy { NETWORK_DELAY } else { RECEIPT_TIMEOUT };
+        let is_dropped = self.rng.u8(..4) == 0;
+        let result = timeout(if is_dropped { time / 2 } else { time + 6 * wait }, run).await;
+        self.violations.check(is_dropped || result.is_ok(), "a worker stops in time", self.name);
+
+        let finished = finished.into_inner().unwrap();
+        self.reports.acknowledged.extend(finished.iter().cloned());
+        if let (Ok(result), true) = (result, self.is_healthy) {
+            let is_expected = matches!(result, Ok(()) | Err(WorkerError::Job(_)));
+            self.violations.check(is_expected, "no call fails on a healthy connection", result);
+            self.reports.consumed.extend(finished);
+        }
+    }
+
     async fn read(&mut self) {
         let Some((mut subscription, mode)) = take_random(&mut self.rng, &mut self.subscriptions)
         else {
@@ -229,6 +270,9 @@ impl User {
         for _ in 0..self.rng.u8(1..20) {
             let next = timeout(Duration::from_millis(50), subscription.next()).await;
             let Ok(Some(message)) = next else { break };
+            if mode == Mode::Default && self.rng.u8(..4) > 0 {
+                self.ack(&message).await;
+            }
             self.keep(message, mode);
         }
         self.subscriptions.push((subscription, mode));
@@ -254,27 +298,29 @@ impl User {
         if matches!(mode, Mode::Cumulative | Mode::OnTake) {
             self.reports.acknowledged.insert(text(message.body()));
         }
-        self.messages.push((message, mode));
+        self.messages.push(message);
+    }
+
+    async fn ack(&mut self, message: &Message) {
+        self.reports.acknowledged.insert(text(message.body()));
+        if self.call(message.ack()).await == Some(Ok(())) && self.is_healthy {
+            self.reports.consumed.insert(text(message.body()));
+        }
     }
 
     async fn settle(&mut self) {
         for _ in 0..self.rng.u8(1..30) {
-            let Some((message, mode)) = take_random(&mut self.rng, &mut self.messages) else {
+            let Some(message) = take_random(&mut self.rng, &mut self.messages) else {
                 return;
             };
             match self.rng.u8(..8) {
                 0 => continue,
                 1 => drop(self.call(message.nack()).await),
-                _ => {
-                    self.reports.acknowledged.insert(text(message.body()));
-                    if self.call(message.ack()).await == Some(Ok(())) && self.is_healthy {
-                        self.reports.consumed.insert(text(message.body()));
-                    }
-                }
+                _ => self.ack(&message).await,
             }
             // Some messages are settled twice.
             if self.rng.u8(..8) == 0 {
-                self.messages.push((message, mode));
+                self.messages.push(message);
             }
         }
     }
@@ -288,7 +334,7 @@ impl User {
         if self.call(transaction.send(QUEUES[0]).body(body.clone())).await == Some(Ok(())) {
             bodies.push(body);
         }
-        if let Some((message, _)) = take_random(&mut self.rng, &mut self.messages) {
+        if let Some(message) = take_random(&mut self.rng, &mut self.messages) {
             self.reports.acknowledged.insert(text(message.body()));
             self.call(transaction.ack(&message)).await;
         }
