@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, Connection, Peer, RABBITMQ, config, header, run_until_idle, secs, start, start_as,
-    within_a_second,
+    ACTIVEMQ, Connection, Peer, RABBITMQ, STOMP_BROKER, config, header, run_until_idle, secs,
+    start, start_as, within_a_second,
 };
 
 /// Starts a session whose CONNECTED has this `server` header.
@@ -348,7 +348,8 @@ async fn manual_acknowledgements_never_inherit_a_prefetch() {
         // Each word is one `subscribe` call, followed by the `prefetch-count` that each must send.
         (config(), RABBITMQ, "plain take plain", "1000 16 1000"),
         (config(), RABBITMQ, "limit plain limited-take header", "5 1000 5 7"),
-        (config(), "server:stomp-broker/0.2.0\n", "default plain", "1 1000"),
+        (config(), STOMP_BROKER, "plain plain default plain", "- - 1 1000"),
+        (config(), STOMP_BROKER, "header plain", "7 1000"),
         (config(), ACTIVEMQ, "take plain", "16 -"),
         (relay, RABBITMQ, "plain default plain", "- 1 1000"),
     ] {

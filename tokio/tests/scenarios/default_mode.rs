@@ -2,25 +2,29 @@
 
 use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, Client, EndReason, Error, Profile, Subscribe, Subscription, Version};
+use stomp_tokio::{AckMode, Client, EndReason, Error, Profile, Subscribe, Subscription};
 use tokio::runtime::Builder;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::acknowledgements::confirm_all;
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, ARTEMIS, Peer, RABBITMQ, assert_pending, config, header, run_until_idle, secs, start,
+    ACTIVEMQ, ARTEMIS, RABBITMQ, assert_pending, config, header, run_until_idle, secs, start,
     start_as, within_a_second,
 };
 
 pub(crate) const QUEUE: &str = "/queue/a";
 
 /// Subscribes to a queue with the jobs `0..count`.
-pub(crate) async fn queue_of(count: usize) -> (Broker, Client, Subscription) {
+pub(crate) async fn queue_of(
+    count: usize,
+    prefetch: Option<u16>,
+) -> (Broker, Client, Subscription) {
     let broker = Broker::strict();
     (0..count).for_each(|job| broker.put(QUEUE, job.to_string()));
     let client = broker.config().connect().await.unwrap();
-    let jobs = client.subscribe(QUEUE).await.unwrap();
+    let call = prefetch.into_iter().fold(client.subscribe(QUEUE), Subscribe::prefetch);
+    let jobs = call.await.unwrap();
     (broker, client, jobs)
 }
 
@@ -29,92 +33,6 @@ pub(crate) async fn left_after_disconnect(broker: &Broker, client: &Client) -> u
     run_until_idle().await;
     assert!(client.state().is_disconnect_confirmed);
     broker.waiting(QUEUE)
-}
-
-/// Starts a subscription from a destination and its headers, such as `/topic/a durable=true`.
-pub(crate) fn subscribe<'a>(client: &'a Client, text: &str) -> Subscribe<'a> {
-    let mut words = text.split(' ');
-    let subscribe = client.subscribe(words.next().unwrap());
-    let headers = words.map(|word| word.split_once('=').unwrap());
-    headers.fold(subscribe, |subscribe, (name, value)| subscribe.header(name, value))
-}
-
-#[tokio::test(start_paused = true)]
-async fn mode_and_the_buffer_of_a_lost_session_depend_on_the_destination() {
-    // The last two columns are the prefetch, which `auto` mode lacks, and whether a message that
-    // was received before a reconnect is still returned.
-    for (server, text, prefetch, is_kept) in [
-        (RABBITMQ, "/queue/a", Some("1"), false),
-        (RABBITMQ, "/amq/queue/a", Some("1"), false),
-        (RABBITMQ, "/topic/a durable=true auto-delete=false", Some("1"), false),
-        (RABBITMQ, "/topic/a durable=true", Some("1"), true),
-        (RABBITMQ, "/exchange/a/b durable=true auto-delete=false", None, true),
-        (RABBITMQ, "/exchange/a/b x-queue-name=q", None, true),
-        (RABBITMQ, "/exchange/a/b x-queue-name=q exclusive=false", Some("1"), true),
-        (RABBITMQ, "/topic/a x-queue-name=q", Some("1"), true),
-        (RABBITMQ, "/queue/a durable=false", Some("1"), true),
-        (RABBITMQ, "/queue/a auto-delete=true", Some("64"), true),
-        (RABBITMQ, "/queue/a exclusive=true", None, true),
-        (RABBITMQ, "/amq/queue/amq.rabbitmq.reply-to", None, true),
-        (RABBITMQ, "/topic/a", None, true),
-        (RABBITMQ, "/topic/a durable=false", None, true),
-        (ACTIVEMQ, "a", Some("1"), false),
-        (ACTIVEMQ, "/topic/a activemq.subscriptionName=n", Some("64"), false),
-        (ACTIVEMQ, "/topic/a durable=true auto-delete=false", None, true),
-        (ACTIVEMQ, "/temp-queue/a", None, true),
-        (ARTEMIS, "/topic/a x-queue-name=q", None, true),
-        (ARTEMIS, "a", Some("64513"), true),
-        (ARTEMIS, "a subscription-type=ANYCAST", Some("1"), false),
-        (ARTEMIS, "a subscription-type=MULTICAST", None, true),
-        (ARTEMIS, "/topic/a::b", Some("1"), false),
-        (ARTEMIS, "a durable-subscription-name=n", Some("1"), false),
-        ("", "/queue/a", Some("1"), true),
-        ("", "/user/queue/a", None, true),
-    ] {
-        let (client, mut peer, mut connection) = start_as(config(), server).await;
-        let call = within_a_second(subscribe(&client, text).id("s"));
-        let (jobs, frame) = tokio::join!(call, connection.confirm());
-        let limit = header(&frame, "prefetch-count").or(header(&frame, "consumer-window-size"));
-        let mode = prefetch.map(|_| "client-individual");
-        assert_eq!((header(&frame, "ack"), limit), (mode, prefetch), "{text}");
-
-        connection.deliver("s", "old").await;
-        drop(connection);
-        let mut connection = peer.accept_as(server).await;
-        connection.confirm().await;
-        connection.deliver("s", "new").await;
-        let mut jobs = jobs.unwrap();
-        let first = within_a_second(jobs.next()).await.unwrap();
-        assert_eq!(first.body() == "old", is_kept, "{text}");
-        if is_kept {
-            drop(first);
-            let second = within_a_second(jobs.next()).await.unwrap();
-            assert_eq!((&**second.body(), &*confirm_all(&mut connection).await), (&b"new"[..], ""));
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn computed_headers_count_and_a_prefetch_keeps_the_mode() {
-    let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
-    let named = || vec![("x-queue-name".to_owned(), "q".to_owned())];
-    let call = client.subscribe("/topic/a").headers_from(named).prefetch(9);
-    let (_jobs, frame) = tokio::join!(within_a_second(call), connection.confirm());
-    assert_eq!(header(&frame, "ack"), Some("client-individual"));
-    assert_eq!(header(&frame, "prefetch-count"), Some("9"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn stomp_1_0_gets_client_mode() {
-    let (config, mut peer) = Peer::attach(config().versions(Version::V1_0));
-    let client = config.connect_in_background();
-    let mut connection = peer.answer("CONNECTED\n\n\0").await;
-    let mut kept = Vec::new();
-    for call in [client.subscribe(QUEUE), client.subscribe("/a").ack_on_take()] {
-        let (jobs, frame) = tokio::join!(within_a_second(call), connection.confirm());
-        assert_eq!(header(&frame, "ack"), Some("client"));
-        kept.push(jobs);
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,7 +59,7 @@ async fn message_is_settled_once_and_only_by_its_own_call() {
 
 #[tokio::test(start_paused = true)]
 async fn cancelled_calls_skip_no_job_and_acknowledge_none_unseen() {
-    let (broker, _client, mut jobs) = queue_of(300).await;
+    let (broker, _client, mut jobs) = queue_of(300, None).await;
     let mut seen = 0;
     while seen < 300 {
         if let Some(job) = jobs.next().now_or_never() {
@@ -158,7 +76,7 @@ async fn cancelled_calls_skip_no_job_and_acknowledge_none_unseen() {
 #[tokio::test(start_paused = true)]
 async fn no_end_acknowledges_the_job_in_hand() {
     for end in ["drop", "unsubscribe", "disconnect", "drain"] {
-        let (broker, client, mut jobs) = queue_of(3).await;
+        let (broker, client, mut jobs) = queue_of(3, None).await;
         jobs.recv().await.unwrap().ack().await.unwrap();
         let _job = jobs.recv().await.unwrap();
         match end {
@@ -218,11 +136,7 @@ async fn ack_through_a_relay_is_confirmed_before_unsubscribe_or_disconnect_can_o
 async fn transaction_consumes_its_jobs_only_if_it_commits() {
     for (count, prefetch) in [(1, None), (4, Some(4))] {
         for (commits, left) in [(true, 10 - count), (false, 10)] {
-            let broker = Broker::strict();
-            (0..10).for_each(|_| broker.put(QUEUE, "job"));
-            let client = broker.config().connect().await.unwrap();
-            let call = prefetch.into_iter().fold(client.subscribe(QUEUE), Subscribe::prefetch);
-            let mut jobs = call.await.unwrap();
+            let (broker, client, mut jobs) = queue_of(10, prefetch).await;
             let transaction = client.begin().await.unwrap();
             for _ in 0..count {
                 transaction.ack(&within_a_second(jobs.recv()).await.unwrap()).await.unwrap();
@@ -240,7 +154,7 @@ async fn transaction_consumes_its_jobs_only_if_it_commits() {
 
 #[tokio::test(start_paused = true)]
 async fn job_of_a_lost_session_comes_back_and_its_ack_succeeds() {
-    let (broker, client, mut jobs) = queue_of(2).await;
+    let (broker, client, mut jobs) = queue_of(2, None).await;
     let job = jobs.next().await.unwrap();
     broker.cut();
     sleep(secs(1)).await;
@@ -275,18 +189,86 @@ async fn server_without_acks_works_unless_the_application_asked_for_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nack_on_artemis_keeps_the_job_unless_it_asks_to_discard() {
-    let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
-    let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
-    connection.deliver("1", "a").await;
-    let job = jobs.next().await.unwrap();
-    warnings();
-    let error = job.nack().await.unwrap_err().to_string();
-    assert!(error.contains("`forward`") && error.contains("`nack_with("), "{error}");
-    assert!(warnings().contains("stays unacknowledged"));
-    assert_eq!(confirm_all(&mut connection).await, "");
-    job.nack_with(&[("requeue", "false")]).await.unwrap();
-    assert_eq!(confirm_all(&mut connection).await, "NACK:a");
+async fn nack_that_would_delete_the_job_keeps_it_unless_it_asks_to_discard() {
+    for (server, headers, is_refused) in [
+        (ARTEMIS, "persistent:true\n", true),
+        (ACTIVEMQ, "", true),
+        (ACTIVEMQ, "persistent:false\n", true),
+        (ACTIVEMQ, "persistent:true\n", false),
+        (RABBITMQ, "", false),
+    ] {
+        let (client, _peer, mut connection) = start_as(config(), server).await;
+        let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
+        connection.deliver_with("1", "a", headers).await;
+        let job = jobs.recv().await.unwrap();
+        warnings();
+        let result = job.nack().await;
+        assert_eq!(result.is_err(), is_refused, "{server}{headers}");
+        assert_eq!(warnings().contains("stays unacknowledged"), is_refused);
+        if let Err(error) = result {
+            let text = error.to_string();
+            assert!(text.contains("`forward`") && text.contains("`nack_with("), "{text}");
+            assert_eq!(
+                client.begin().await.unwrap().nack(&job).await,
+                Err(Error::NackWouldDiscard)
+            );
+            assert_eq!(confirm_all(&mut connection).await, "BEGIN ABORT");
+            job.nack_with(&[("requeue", "false")]).await.unwrap();
+        }
+        assert_eq!(confirm_all(&mut connection).await, "NACK:a");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_that_comes_too_late_is_an_error_except_on_a_topic() {
+    for (end, error) in [("unsubscribe", Error::Stale), ("disconnect", Error::Closed)] {
+        for (destination, expected) in [(QUEUE, Err(error)), ("/topic/a", Ok(()))] {
+            let broker = Broker::strict();
+            let client = broker.config().connect().await.unwrap();
+            let mut jobs = client.subscribe(destination).await.unwrap();
+            broker.put(destination, "job");
+            let job = jobs.recv().await.unwrap();
+            match end {
+                "unsubscribe" => jobs.unsubscribe().await.unwrap(),
+                _ => client.disconnect().await,
+            }
+            assert_eq!(job.ack().await, expected, "{end}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_through_a_relay_reports_a_missing_receipt_only_in_the_default_mode() {
+    for (mode, expected) in [(None, Err(Error::NoReceipt)), (Some(AckMode::Client), Ok(()))] {
+        let (client, _peer, mut connection) =
+            start_as(config().profile(Profile::Spring), RABBITMQ).await;
+        let call = mode.into_iter().fold(client.subscribe(QUEUE), Subscribe::ack_mode);
+        let mut jobs = connection.confirm_subscribe(call).await;
+        connection.deliver("1", "a").await;
+        let job = jobs.recv().await.unwrap();
+        assert_eq!(timeout(secs(60), job.ack()).await, Ok(expected));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn prefetch_that_is_too_small_for_the_window_of_artemis_is_logged_once() {
+    for (server, prefetch, len, advice) in [
+        (ARTEMIS, 8, 20_000, Some("`prefetch(160)`")),
+        (ARTEMIS, 160, 20_000, None),
+        (ARTEMIS, 8, 500, None),
+        (ARTEMIS, 1, 20_000, None),
+        (ACTIVEMQ, 8, 20_000, None),
+    ] {
+        let (client, _peer, mut connection) = start_as(config(), server).await;
+        let _jobs = connection.confirm_subscribe(client.subscribe(QUEUE).prefetch(prefetch)).await;
+        warnings();
+        let head = "MESSAGE\nsubscription:1\nmessage-id:a\nack:a\ndestination:/queue/a";
+        connection.write(&format!("{head}\n\n{}\0", "x".repeat(len)).repeat(2)).await;
+        run_until_idle().await;
+        let log = warnings();
+        assert_eq!(log.matches("`prefetch(").count(), advice.iter().count(), "{log}");
+        assert!(advice.is_none_or(|advice| log.contains(advice)), "{log}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,8 +3,8 @@
 use stomp_tokio::Error;
 use stomp_tokio::proto::UsageError;
 
-use crate::default_mode::subscribe;
 use crate::peer::{ACTIVEMQ, ARTEMIS, RABBITMQ, config, header, start_as, within_a_second};
+use crate::sources::subscribe;
 
 #[tokio::test(start_paused = true)]
 async fn each_server_gets_its_own_headers() {
@@ -37,6 +37,7 @@ async fn missing_client_id_is_an_error_where_the_server_needs_one() {
         let error = client.subscribe("/topic/a").durable("n").await.unwrap_err();
         assert_eq!((&error, &*connection.frame().await), (&Error::MissingClientId, ""));
         assert!(error.to_string().contains(r#"Config::header("client-id""#));
+        assert!(error.to_string().contains("stays the same after a restart"));
 
         let computed = || async { Ok(vec![("client-id".to_owned(), "c".to_owned())]) };
         let (client, _peer, mut connection) =

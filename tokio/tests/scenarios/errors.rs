@@ -341,3 +341,16 @@ async fn error_without_receipt_id_rejects_the_only_request_or_subscribe() {
     let (result, frame) = tokio::join!(within_a_second(client.send("/c")), connection.confirm());
     assert_eq!((result, header(&frame, "destination")), (Ok(()), Some("/c")), "nothing is resent");
 }
+
+#[tokio::test(start_paused = true)]
+async fn reply_to_a_departed_requester_does_not_fail_its_transaction() {
+    let errors = RecordedError::all(false);
+    let error = errors.iter().find(|error| error.class == "harmless").unwrap();
+    let (client, _peer, mut connection) = start(error.config()).await;
+    let transaction = client.begin().await.unwrap();
+    connection.frame().await;
+    transaction.send("/remote-temp-queue/ID:gone:1").await.unwrap();
+    error.replay(&mut connection).await;
+    let (result, frame) = tokio::join!(within_a_second(transaction.commit()), connection.confirm());
+    assert!(result.is_ok() && frame.starts_with("COMMIT"), "{result:?} {frame}");
+}

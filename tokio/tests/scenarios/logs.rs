@@ -29,6 +29,11 @@ pub(crate) fn warnings() -> String {
     WARNINGS.take()
 }
 
+/// Returns how many of the [`warnings`] since the last call have the level `error`.
+pub(crate) fn error_count() -> usize {
+    warnings().matches("level=ERROR\n").count()
+}
+
 /// Returns the frames that this thread has logged since the last call. Call it once to start recording.
 fn frames() -> Vec<String> {
     warnings();
@@ -76,6 +81,9 @@ impl Subscriber for Recorder {
     }
 
     fn event(&self, event: &Event<'_>) {
+        if *event.metadata().level() == Level::ERROR {
+            WARNINGS.with_borrow_mut(|log| log.push_str("level=ERROR\n"));
+        }
         event.record(&mut |field: &Field, value: &dyn Debug| {
             if EVERYTHING.with_borrow(Option::is_some) {
                 EVERYTHING.with_borrow_mut(|log| {

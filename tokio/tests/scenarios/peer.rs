@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 pub(crate) const RABBITMQ: &str = "server:RabbitMQ/4.2.5\n";
 pub(crate) const ACTIVEMQ: &str = "server:ActiveMQ/5.17.2\n";
 pub(crate) const ARTEMIS: &str = "server:ActiveMQ-Artemis/2.44.0\n";
+pub(crate) const STOMP_BROKER: &str = "server:stomp-broker/0.2.0\n";
 
 /// Accepts the client's connections. After it is dropped, they are refused.
 pub(crate) struct Peer(mpsc::UnboundedReceiver<DuplexStream>);

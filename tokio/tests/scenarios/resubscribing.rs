@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::acknowledgements::confirm_all;
 use crate::logs::warnings;
 use crate::peer::{
-    RABBITMQ, assert_pending, config, header, run_until_idle, secs, start, start_as,
+    ARTEMIS, RABBITMQ, assert_pending, config, header, run_until_idle, secs, start, start_as,
     within_a_second,
 };
 
@@ -110,22 +110,22 @@ async fn request_does_not_overtake_the_subscribe_of_a_refused_reply_queue() {
 /// Subscribes to `/0`, `/1` and so on, and cuts the connection. The broker then answers the
 /// SUBSCRIBE for `/n` with `error` for `locks[n]` seconds. Returns the subscriptions after ten
 /// minutes, with the number of sessions.
-async fn run_with_refusals(locks: &[u64], error: &str) -> (Vec<Subscription>, u64) {
-    let (client, mut peer, mut connection) = start_as(config(), RABBITMQ).await;
+async fn run_with_refusals(server: &str, locks: &[u64], error: &str) -> (Vec<Subscription>, u64) {
+    let (client, mut peer, mut connection) = start_as(config(), server).await;
     let mut subscriptions = Vec::new();
     for number in 0..locks.len() {
         subscriptions
             .push(connection.confirm_subscribe(client.subscribe(format!("/{number}"))).await);
     }
     drop(connection);
-    let (start, mut connection) = (Instant::now(), peer.accept_as(RABBITMQ).await);
+    let (start, mut connection) = (Instant::now(), peer.accept_as(server).await);
     while start.elapsed() < secs(600) {
         let frame = connection.frame().await;
         let Some(destination) = header(&frame, "destination") else { continue };
         let number: usize = destination.trim_start_matches('/').parse().unwrap();
         if start.elapsed() < secs(*locks.get(number).unwrap()) {
             connection.write(error).await;
-            connection = peer.accept_as(RABBITMQ).await;
+            connection = peer.accept_as(server).await;
         } else {
             let receipt = header(&frame, "receipt").unwrap();
             connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
@@ -139,11 +139,24 @@ async fn run_with_refusals(locks: &[u64], error: &str) -> (Vec<Subscription>, u6
 #[tokio::test(start_paused = true)]
 async fn refused_subscriptions_share_about_fifteen_retries() {
     for (locks, sessions) in [(&[1000, 0][..], 17), (&[1000; 2], 18), (&[1000; 3], 19)] {
-        let (subscriptions, count) = run_with_refusals(locks, LOCKED).await;
+        let (subscriptions, count) = run_with_refusals(RABBITMQ, locks, LOCKED).await;
         assert!((15..=sessions).contains(&count), "{locks:?}: {count} sessions");
         for (subscription, lock) in subscriptions.iter().zip(locks) {
             assert_eq!(subscription.end_reason().is_some(), *lock > 0, "{locks:?}");
         }
+    }
+}
+
+/// Artemis gives up on a message after 10 failed deliveries.
+#[tokio::test(start_paused = true)]
+async fn retries_on_artemis_end_fewer_than_ten_sessions() {
+    for (lock, has_ended) in [(1000, true), (200, false)] {
+        let (subscriptions, sessions) =
+            run_with_refusals(ARTEMIS, &[lock, 0], "ERROR\nmessage:no\n\n\0").await;
+        let ended: Vec<_> = subscriptions.iter().map(|jobs| jobs.end_reason().is_some()).collect();
+        assert_eq!(ended, [has_ended, false]);
+        let lost = sessions - 1;
+        assert!(lost < 10, "{lost} lost sessions");
     }
 }
 
@@ -152,7 +165,7 @@ async fn subscription_that_stays_refused_does_not_block_the_retries_of_others() 
     // After an unrecognized ERROR, every pending SUBSCRIBE counts as refused.
     for error in [LOCKED, "ERROR\nmessage:no\n\n\0"] {
         for locks in [[1000, 0, 0], [1000, 50, 0], [50, 1000, 100], [100, 50, 1000], [9; 3]] {
-            let (subscriptions, _) = run_with_refusals(&locks, error).await;
+            let (subscriptions, _) = run_with_refusals(RABBITMQ, &locks, error).await;
             for (subscription, lock) in subscriptions.iter().zip(locks) {
                 let is_active = subscription.status() == SubscriptionStatus::Active;
                 assert_eq!(is_active, lock < 1000, "{locks:?}, {error}: {subscription:?}");

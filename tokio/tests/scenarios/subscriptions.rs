@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 use crate::acknowledgements::confirm_all;
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, ARTEMIS, RABBITMQ, assert_pending, config, header, run_until_idle, secs, start,
-    start_as, within_a_second,
+    ACTIVEMQ, ARTEMIS, RABBITMQ, STOMP_BROKER, assert_pending, config, header, run_until_idle,
+    secs, start, start_as, within_a_second,
 };
 
 #[tokio::test(start_paused = true)]
@@ -199,7 +199,6 @@ async fn message_confirms_its_subscribe_and_a_late_first_receipt_is_logged_once(
     }
 }
 
-const STOMP_BROKER: &str = "server:stomp-broker/0.1\n";
 /// The frames with which the client returns the untaken messages `b` and `c`.
 const RETURNED: &str = "ACK:a BEGIN NACK:b NACK:c UNSUBSCRIBE:1 COMMIT";
 /// The frames if it does not return them.
@@ -484,4 +483,33 @@ async fn dropped_subscription_unsubscribes() {
     assert_eq!(header(&frame, "selector"), Some("a > 1"));
     drop(jobs.unwrap());
     assert_eq!(connection.frame().await, "UNSUBSCRIBE\nid:1\n\n");
+}
+
+#[tokio::test(start_paused = true)]
+async fn recv_returns_the_buffered_messages_and_then_the_reason() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let mut news = connection.confirm_subscribe(client.subscribe("/topic/a")).await;
+    connection.deliver("1", "a").await;
+    tokio::join!(client.disconnect(), connection.confirm());
+    assert_eq!(news.recv().await.unwrap().body(), "a");
+    for _ in 0..2 {
+        assert_eq!(within_a_second(news.recv()).await.unwrap_err(), EndReason::Closed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn id_with_which_no_ack_works_is_refused_on_rabbitmq() {
+    for (server, destination, id, is_refused) in [
+        (RABBITMQ, "/queue/a", r"a\b", true),
+        (RABBITMQ, "/queue/a", "a@@b", true),
+        (RABBITMQ, "/queue/a", "a@b:c", false),
+        (RABBITMQ, "/topic/a", r"a\b@@c", false),
+        (ACTIVEMQ, "/queue/a", r"a\b@@c", false),
+    ] {
+        let (client, _peer, mut connection) = start_as(config(), server).await;
+        let call = within_a_second(client.subscribe(destination).id(id));
+        let (result, frame) = tokio::join!(call, connection.confirm());
+        assert_eq!(result.err(), is_refused.then_some(Error::UnusableId), "{id}");
+        assert_eq!(frame.is_empty(), is_refused);
+    }
 }

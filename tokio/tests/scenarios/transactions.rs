@@ -300,3 +300,30 @@ async fn transaction_does_not_continue_in_the_next_session() {
     assert_eq!(within_a_second(transaction.commit()).await, Err(Error::ConnectionLost));
     assert_eq!(connection.frame().await, "");
 }
+
+#[tokio::test(start_paused = true)]
+async fn commit_after_a_failed_send_aborts_and_returns_its_error() {
+    for (value, frames) in [("\0", "BEGIN SEND ABORT"), ("b", "BEGIN SEND SEND COMMIT ACK:a")] {
+        let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+        let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
+        let transaction = client.begin().await.unwrap();
+        let first = transaction.send("/b").header("a", value).await;
+        transaction.send("/b").await.unwrap();
+        transaction.ack(&a).await.unwrap();
+        let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
+        assert_eq!(outcome, (first, frames.into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn send_fails_on_rabbitmq_after_unsubscribe_has_forced_out_the_acks() {
+    let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+    let (jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
+    let transaction = client.begin().await.unwrap();
+    transaction.ack(&a).await.unwrap();
+    let outcome = tokio::join!(jobs.unsubscribe(), confirm_all(&mut connection));
+    assert_eq!(outcome, (Ok(()), "BEGIN ACK:a UNSUBSCRIBE:1".into()));
+    assert_eq!(transaction.send("/b").await, Err(Error::Stale));
+    let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
+    assert_eq!(outcome, (Err(Error::Stale), "ABORT".into()));
+}
