@@ -15,6 +15,9 @@ use crate::peer::{
 
 pub(crate) const QUEUE: &str = "/queue/a";
 
+/// Sets options of a subscription.
+pub(crate) type Choice = fn(Subscribe<'_>) -> Subscribe<'_>;
+
 /// Subscribes to a queue with the jobs `0..count`.
 pub(crate) async fn queue_of(
     count: usize,
@@ -114,7 +117,7 @@ async fn ack_through_a_relay_is_confirmed_before_unsubscribe_or_disconnect_can_o
             assert_eq!(header(&ack, "receipt").is_some(), is_relayed, "{server} {ack}");
             assert_eq!(acked.is_finished(), !is_relayed);
             let ending = client.clone();
-            tokio::spawn(async move {
+            let ended = tokio::spawn(async move {
                 match end {
                     "drop" => drop(jobs),
                     "unsubscribe" => jobs.unsubscribe().await.unwrap(),
@@ -127,7 +130,9 @@ async fn ack_through_a_relay_is_confirmed_before_unsubscribe_or_disconnect_can_o
             }
             assert_eq!(within_a_second(acked).await.unwrap(), Ok(()));
             let command = if end == "disconnect" { "DISCONNECT" } else { "UNSUBSCRIBE" };
-            assert!(connection.frame().await.starts_with(command), "{server} {end}");
+            assert!(connection.confirm().await.starts_with(command), "{server} {end}");
+            connection.close().await;
+            within_a_second(ended).await.unwrap();
         }
     }
 }

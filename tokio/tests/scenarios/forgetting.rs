@@ -2,11 +2,11 @@
 
 use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::testing::Broker;
-use stomp_tokio::{AckMode, EndReason, Subscribe, SubscriptionStatus};
+use stomp_tokio::{AckMode, EndReason, SubscriptionStatus};
 use tokio::time::sleep;
 
 use crate::acknowledgements::confirm_all;
-use crate::default_mode::{QUEUE, left_after_disconnect, queue_of};
+use crate::default_mode::{Choice, QUEUE, left_after_disconnect, queue_of};
 use crate::logs::error_count;
 use crate::peer::{
     ACTIVEMQ, RABBITMQ, STOMP_BROKER, assert_pending, config, run_until_idle, secs, start_as,
@@ -95,7 +95,7 @@ fn reason_names_the_remedies_also_as_main_prints_it() {
 
 #[tokio::test(start_paused = true)]
 async fn topics_and_chosen_modes_may_hold_and_drop_messages() {
-    let modes: [(_, fn(Subscribe<'_>) -> Subscribe<'_>); 5] = [
+    let modes: [(_, Choice); 5] = [
         ("/topic/a", |call| call),
         (QUEUE, |call| call.ack_on_take()),
         (QUEUE, |call| call.ack_mode(AckMode::Auto)),

@@ -13,7 +13,7 @@ use stomp_tokio::{
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::acknowledgements::confirm_all;
-use crate::default_mode::QUEUE;
+use crate::default_mode::{Choice, QUEUE};
 use crate::logs::{error_count, warnings};
 use crate::peer::{
     ACTIVEMQ, ARTEMIS, Peer, RABBITMQ, assert_pending, config, header, run_until_idle, secs,
@@ -164,7 +164,7 @@ async fn stop_reports_a_last_failure_and_waits_for_no_further_attempt() {
 async fn stop_does_not_wait_for_a_broker_that_is_down() {
     for (down_after, seconds, starts) in [(0, 5, &[][..]), (1, 9, &[0])] {
         let jobs = Jobs::new(&["ok 9"]).await;
-        let (_, result) = tokio::join!(
+        let ((), result) = tokio::join!(
             async {
                 sleep(secs(down_after)).await;
                 jobs.broker.stop();
@@ -256,7 +256,6 @@ async fn refused_or_ended_subscription_stops_the_worker_with_its_cause() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrency_is_the_default_prefetch_of_a_queue_but_not_of_a_topic() {
-    type Choice = fn(Subscribe<'_>) -> Subscribe<'_>;
     const ONE_BY_ONE: &str = "client-individual";
     let table: [(_, _, Choice, _, _); 9] = [
         (RABBITMQ, QUEUE, |call| call, ONE_BY_ONE, "8"),
@@ -278,6 +277,20 @@ async fn concurrency_is_the_default_prefetch_of_a_queue_but_not_of_a_topic() {
         let limit = header(&frame, "prefetch-count").or(header(&frame, "consumer-window-size"));
         let values = [header(&frame, "ack"), limit].map(|value| value.unwrap_or("-"));
         assert_eq!(values, [mode, prefetch], "{frame}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn window_of_artemis_that_leaves_handlers_idle_is_logged_with_the_needed_prefetch() {
+    for (prefetch, is_logged) in [(None, true), (Some(16), false)] {
+        let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
+        warnings();
+        let call = prefetch.into_iter().fold(client.subscribe(QUEUE), Subscribe::prefetch);
+        tokio::join!(assert_pending(call.worker().concurrency(8).run(succeed)), async {
+            connection.confirm().await;
+            connection.deliver_with("1", "a", &format!("padding:{}\n", "x".repeat(1800))).await;
+        });
+        assert_eq!(warnings().contains("`prefetch(16)`"), is_logged);
     }
 }
 
