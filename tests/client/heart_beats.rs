@@ -72,9 +72,9 @@ fn several_missed_intervals_send_one_heart_beat() {
 
 /// requirements HB-009 to HB-011
 #[test]
-fn silent_broker_times_out_after_two_intervals_and_half_a_second() {
+fn silent_broker_times_out_after_three_intervals_and_half_a_second() {
     let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
-    assert_eq!(app.deadline(), Some(2500));
+    assert_eq!(app.deadline(), Some(3500));
     for at in [1000, 2000, 3990, 6400] {
         app.feed("\n");
         assert_eq!(app.events_at(at), NOTHING);
@@ -87,19 +87,33 @@ fn silent_broker_times_out_after_two_intervals_and_half_a_second() {
         assert_eq!(app.events().is_empty(), !is_complete, "any byte resets the timeout");
     }
     let last = 6400 + (trickled.len() as u64 - 1) * 600;
-    assert_eq!(app.deadline(), Some(u128::from(last) + 2500));
-    assert_eq!(app.events_at(last + 2499), NOTHING);
+    assert_eq!(app.deadline(), Some(u128::from(last) + 3500));
+    assert_eq!(app.events_at(last + 3499), NOTHING);
     app.client.outbox().advance(0);
-    assert_eq!(app.events_at(last + 2500), ["CLOSED PeerSilent"]);
+    assert_eq!(app.events_at(last + 3500), ["CLOSED PeerSilent"]);
+}
+
+/// ActiveMQ can be silent for two whole intervals, and the network can then delay its heart-beat.
+#[test]
+fn late_heart_beat_after_two_silent_intervals_keeps_the_session() {
+    // Setting another field, as Spring's relay requires, must not shorten the timeout.
+    let always = HeartBeatTiming { policy: HeartBeatPolicy::Always, ..Default::default() };
+    for config in [offer(0, 5000), offer(0, 5000).heart_beat_timing(always)] {
+        let mut app = ClientEnd::with_heart_beats(config, "5000,0");
+        assert_eq!(app.deadline(), Some(15_500));
+        assert_eq!(app.events_at(11_000), NOTHING);
+        assert_eq!(app.receive("\n"), NOTHING);
+        app.assert_due(26_500, "CLOSED PeerSilent");
+    }
 }
 
 /// The deadline has passed, but the driver reads input before the application polls.
 #[test]
 fn bytes_found_after_the_silence_deadline_count() {
     let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
-    app.advance_to(2500);
+    app.advance_to(3500);
     assert_eq!(app.receive("\n"), NOTHING);
-    assert_eq!(app.deadline(), Some(5000));
+    assert_eq!(app.deadline(), Some(7000));
 }
 
 /// A process that was paused can poll before its runtime has seen that the socket is readable.
@@ -108,13 +122,13 @@ fn late_driver_gets_a_grace_period_to_find_a_heart_beat() {
     for late in [1, 50, 100, 101, 5000] {
         for (waiting, expected) in [("\n", &[][..]), ("", &["CLOSED PeerSilent"])] {
             let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
-            assert_eq!(app.deadline(), Some(2500));
-            assert_eq!(app.events_at(2500 + late), NOTHING, "{late} ms late");
-            assert_eq!(app.deadline(), Some((2600 + late).into()));
+            assert_eq!(app.deadline(), Some(3500));
+            assert_eq!(app.events_at(3500 + late), NOTHING, "{late} ms late");
+            assert_eq!(app.deadline(), Some((3600 + late).into()));
             if !waiting.is_empty() {
                 app.feed(waiting);
             }
-            assert_eq!(app.events_at(2601 + late), expected, "{late} ms late");
+            assert_eq!(app.events_at(3601 + late), expected, "{late} ms late");
         }
     }
 }
@@ -122,7 +136,7 @@ fn late_driver_gets_a_grace_period_to_find_a_heart_beat() {
 /// The connect, disconnect and close timeouts set no deadline while connected.
 #[test]
 fn only_heart_beats_wake_a_connected_session() {
-    for (interval, silence) in [(100, 700), (10_000, 20_500), (60_000, 120_500)] {
+    for (interval, silence) in [(100, 800), (10_000, 30_500), (60_000, 180_500)] {
         let short_timeouts = limited(|limits| {
             limits.connect_timeout = ms(2000);
             limits.disconnect_timeout = ms(2000);
@@ -173,11 +187,11 @@ fn disconnect_stops_heart_beats_but_not_their_timeout() {
     let mut app =
         ClientEnd::with_heart_beats(long_timeout.heart_beat(beats(1000, 1000)), "1000,1000");
     app.disconnect();
-    for at in [750, 1000, 2000, 2499] {
+    for at in [750, 1000, 2000, 3499] {
         assert_eq!(app.written_at(at), NOTHING);
         assert_eq!(app.events(), NOTHING);
     }
-    assert_eq!(app.events_at(2500), ["CLOSED PeerSilent"]);
+    assert_eq!(app.events_at(3500), ["CLOSED PeerSilent"]);
 }
 
 #[test]
@@ -192,7 +206,7 @@ fn error_with_the_message_heartbeat_is_fatal() {
 fn heart_beat_timing_is_configurable() {
     let timing = HeartBeatTiming {
         send_margin_divisor: 2,
-        timeout_intervals: 3,
+        timeout_intervals: 4,
         policy: HeartBeatPolicy::Always,
         ..HeartBeatTiming::default()
     };
@@ -201,7 +215,7 @@ fn heart_beat_timing_is_configurable() {
     app.advance_to(400);
     app.send_with_receipts(1);
     assert_eq!(app.written_at(500), ["\n"]);
-    app.assert_due(3500, "CLOSED PeerSilent");
+    app.assert_due(4500, "CLOSED PeerSilent");
 }
 
 #[test]
@@ -218,18 +232,18 @@ fn manual_heart_beat_needs_a_connected_session_and_an_empty_outbox() {
 #[test]
 fn timing_can_change_before_and_after_connected() {
     let timing =
-        HeartBeatTiming { timeout_intervals: 3, send_margin_divisor: 2, ..Default::default() };
+        HeartBeatTiming { timeout_intervals: 4, send_margin_divisor: 2, ..Default::default() };
     let mut app = ClientEnd::new(offer(0, 1000));
     app.client.set_heart_beat_timing(timing);
     app.receive_connected("CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0");
-    assert_eq!(app.deadline(), Some(3500));
+    assert_eq!(app.deadline(), Some(4500));
 
     let mut app = ClientEnd::with_heart_beats(offer(0, 1000), "1000,0");
     app.client.set_heart_beat_timing(timing);
-    assert_eq!(app.events_at(3499), NOTHING);
+    assert_eq!(app.events_at(4499), NOTHING);
     assert_eq!(app.receive("\n"), NOTHING);
-    assert_eq!(app.deadline(), Some(6999));
-    assert_eq!(app.events_at(6999), ["CLOSED PeerSilent"]);
+    assert_eq!(app.deadline(), Some(8999));
+    assert_eq!(app.events_at(8999), ["CLOSED PeerSilent"]);
     app.client.set_heart_beat_timing(timing);
     assert_eq!(app.events_at(20_000), NOTHING);
 

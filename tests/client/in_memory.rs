@@ -62,7 +62,7 @@ fn short_stall_delays_bytes_and_long_stall_times_out() {
     pair.is_stalled = false;
     assert_eq!(run(&mut pair, 1000), ["1000 0 bytes"]);
     pair.is_stalled = true;
-    assert_eq!(run(&mut pair, 60_000), ["3500 client PeerSilent", "3500 server PeerSilent"]);
+    assert_eq!(run(&mut pair, 60_000), ["3500 server PeerSilent", "4500 client PeerSilent"]);
 }
 
 #[test]

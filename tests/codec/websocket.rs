@@ -119,5 +119,5 @@ fn line_ending_is_a_heart_beat_but_an_empty_message_is_not() {
         );
         assert_eq!(app.written(), NOTHING);
     }
-    app.assert_due(750 * 20 + 2500, "CLOSED PeerSilent");
+    app.assert_due(750 * 20 + 3500, "CLOSED PeerSilent");
 }

@@ -21,7 +21,7 @@ fn every_second() -> impl Iterator<Item = Pair> {
     Setup::all().map(|setup| with_interval(setup, 1000).connected())
 }
 
-/// The largest harmless network delay, in milliseconds: the timeout (two intervals and 500 ms) minus the
+/// The largest harmless network delay, in milliseconds: the server's timeout (two intervals and 500 ms) minus the
 /// time between heart-beats (a quarter of an interval early, at most 5 s).
 fn margin(interval: u64) -> u64 {
     2 * interval + 500 - (interval - (interval / 4).min(5000))
@@ -66,7 +66,7 @@ fn heart_beats_are_a_quarter_early_and_silence_times_out() {
             pair.run_for(ms(1));
         }
         pair.down.discard_silently();
-        pair.run_for(ms(2499));
+        pair.run_for(ms(3499));
         assert_eq!(pair.app.events(), NOTHING);
         pair.run_for(ms(1));
         assert_eq!(pair.app.events(), ["CLOSED PeerSilent"]);
@@ -87,7 +87,7 @@ fn directions_are_negotiated_independently() {
         pair.run_for(long_time());
         assert_eq!(pair.broker.events(), NOTHING);
         pair.down.discard_silently();
-        pair.run_for(ms(2500));
+        pair.run_for(ms(3500));
         assert_eq!(pair.app.events(), ["CLOSED PeerSilent"]);
     }
 }

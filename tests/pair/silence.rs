@@ -35,7 +35,7 @@ proptest! {
         let silent = pair.now;
         let promised = [pair.client.heart_beat().incoming, pair.server.heart_beat().incoming];
         let mut has_closed = [false; 2];
-        while pair.now < silent + ms(60_000) + 8 * sleep {
+        while pair.now < silent + ms(80_000) + 8 * sleep {
             pair.now += sleep;
             pair.turn();
             let events = [pair.app.events(), pair.broker.events()];
@@ -54,7 +54,8 @@ proptest! {
                 prop_assert!(after > interval + ms(500), "{after:?} is too early for {interval:?}");
                 // A driver that is over 100 ms late gets at most eight grace periods.
                 let grace = if sleep > ms(100) { 8 * sleep } else { ms(0) };
-                let latest = 2 * interval + ms(500) + sleep + grace;
+                let intervals = if end == 0 { 3 } else { 2 };
+                let latest = intervals * interval + ms(500) + sleep + grace;
                 prop_assert!(after <= latest, "{after:?} is too late for {interval:?}");
             }
         }

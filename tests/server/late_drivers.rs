@@ -132,9 +132,8 @@ fn heart_beats_or_a_slow_body_prevent_a_timeout() {
 fn silent_peer_times_out() {
     let peer = Peer { until: ms(30_000), ..HEART_BEATS };
     for driver in drivers() {
-        for end in [driver.run(server(""), peer), driver.run(client(""), peer)] {
-            driver.assert_ends(end, ms(40_500), "PeerSilent");
-        }
+        driver.assert_ends(driver.run(server(""), peer), ms(40_500), "PeerSilent");
+        driver.assert_ends(driver.run(client(""), peer), ms(45_500), "PeerSilent");
     }
 }
 

@@ -127,7 +127,12 @@ impl Pair {
         if let Some(reason) = self.broker.app.closed.as_ref().filter(|_| !was_closed) {
             if *reason == CloseReason::PeerSilent {
                 let interval = self.server.heart_beat().incoming;
-                check_silence(&self.up, interval, self.is_silenced, now);
+                check_silence(
+                    &self.up,
+                    interval.map(|interval| 2 * interval),
+                    self.is_silenced,
+                    now,
+                );
                 self.heart_beat_timeouts += 1;
             }
             self.down.heart_beat_check = None;
@@ -138,7 +143,7 @@ impl Pair {
     fn check_client_close(&mut self, reason: &CloseReason, now: Duration) {
         if *reason == CloseReason::PeerSilent {
             let interval = self.client.heart_beat().incoming;
-            check_silence(&self.down, interval, self.is_silenced, now);
+            check_silence(&self.down, interval.map(|interval| 3 * interval), self.is_silenced, now);
             self.heart_beat_timeouts += 1;
         }
         for series in [0, 1] {
@@ -249,11 +254,11 @@ impl Pair {
     }
 }
 
-/// Asserts that the timeout came exactly two intervals and half a second after the last read.
-fn check_silence(pipe: &Pipe, interval: Option<Duration>, is_silenced: bool, now: Duration) {
+/// Asserts that the timeout came exactly `allowed` and half a second after the last read.
+fn check_silence(pipe: &Pipe, allowed: Option<Duration>, is_silenced: bool, now: Duration) {
     assert!(is_silenced, "heart-beat timeout at {now:?} on a working connection");
-    let interval = interval.expect("heart-beats were agreed on");
-    assert_eq!(now, pipe.last_read() + 2 * interval + ms(500));
+    let allowed = allowed.expect("heart-beats were agreed on");
+    assert_eq!(now, pipe.last_read() + allowed + ms(500));
 }
 
 fn config(plan: &Plan) -> ClientConfig {

@@ -21,7 +21,7 @@ use super::rules::choose_timing;
 pub fn run(input: &[u8]) {
     let mut choices = Choices::all(input);
     let is_client = choices.flip();
-    let model = Model::choose(&mut choices);
+    let model = Model::choose(&mut choices, is_client);
     let limits = model.limits.clone();
     if is_client {
         let config = ClientConfig::new("h").heart_beat(model.ours).limits(limits);
@@ -99,7 +99,7 @@ struct Model {
 }
 
 impl Model {
-    fn choose(choices: &mut Choices<'_>) -> Self {
+    fn choose(choices: &mut Choices<'_>, is_client: bool) -> Self {
         let limits = Limits {
             connect_timeout: duration(choices),
             disconnect_timeout: duration(choices),
@@ -118,7 +118,7 @@ impl Model {
             ours,
             theirs,
             timing: HeartBeatTiming {
-                timeout_intervals: 2,
+                timeout_intervals: if is_client { 3 } else { 2 },
                 timeout_grace: ms(500),
                 ..HeartBeatTiming::default()
             },

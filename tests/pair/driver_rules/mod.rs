@@ -9,8 +9,8 @@ use self::network::{Network, QUEUE, on_each_network};
 use crate::prelude::*;
 
 const EVERY_SECOND: HeartBeat = beats(1000, 1000);
-/// The heart-beat timeout for that interval.
-const SILENCE: Duration = ms(2500);
+/// A client's heart-beat timeout for that interval. A server's is shorter.
+const SILENCE: Duration = ms(3500);
 
 /// Returns distinct bodies. The first is larger than a pipe and a transport's buffer.
 fn burst() -> Vec<Bytes> {

@@ -52,7 +52,7 @@ async fn poll_flush_fails_when_the_peer_is_silent() {
     let start = Instant::now();
     let flushed = timeout(60 * SECOND, poll_fn(|cx| driver.poll_flush(cx))).await.unwrap();
     assert_eq!(flushed.unwrap_err().kind(), ErrorKind::TimedOut);
-    assert_eq!(start.elapsed(), Duration::from_millis(2500));
+    assert_eq!(start.elapsed(), Duration::from_millis(3500));
 }
 
 #[tokio::test(start_paused = true)]

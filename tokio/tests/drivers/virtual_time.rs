@@ -104,7 +104,7 @@ fn large_replies_to_small_messages_do_not_fill_the_outbox() {
 
 #[test]
 fn partial_message_restarts_the_heart_beat_timeout_but_a_ping_does_not() {
-    for (received, timeout) in [(Received::Partial, 4500), (Received::Data, 2500)] {
+    for (received, timeout) in [(Received::Partial, 5500), (Received::Data, 3500)] {
         let mut driver = connected("1000,0");
         driver.transport().reads.push_back(Ok(received));
         assert!(poll(&mut driver, 2000).is_pending());
@@ -164,7 +164,7 @@ fn flush_fails_when_the_peer_times_out() {
     driver.transport().blocks_flush = true;
     driver.session().send(&SendRequest::new("/q")).unwrap();
     assert!(driver.poll_flush(&mut cx(), Duration::ZERO).is_pending());
-    let result = driver.poll_flush(&mut cx(), Duration::from_millis(2500));
+    let result = driver.poll_flush(&mut cx(), Duration::from_millis(3500));
     assert_eq!(result.map_err(|error| error.kind()), Poll::Ready(Err(ErrorKind::TimedOut)));
 }
 
@@ -207,7 +207,7 @@ fn link_reports_the_end_while_events_are_paused() {
         ("open", None, 1000, false),
         ("EOF", Some(Ok(Received::Eof)), 1000, true),
         ("reset", Some(Err(ErrorKind::ConnectionReset.into())), 1000, true),
-        ("silence", None, 2500, true),
+        ("silence", None, 3500, true),
     ];
     for (name, read, ms, is_ending) in cases {
         let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(1)));
@@ -232,7 +232,7 @@ fn backlog_postpones_reading_only_until_a_deadline() {
     driver.session().receive(MESSAGE.repeat(10).as_bytes());
     assert!(poll(&mut driver, 10).is_ready());
     driver.transport().reads.push_back(Ok(Received::Partial));
-    for (ms, unread) in [(1000, 1), (2000, 1), (2510, 0)] {
+    for (ms, unread) in [(1000, 1), (2000, 1), (3510, 0)] {
         assert!(matches!(poll(&mut driver, ms), Poll::Ready(Some(Event::Message(_)))));
         assert_eq!(driver.transport().reads.len(), unread, "at {ms} ms");
     }
@@ -287,7 +287,7 @@ async fn heart_beat_is_read_when_the_cooperative_budget_is_exhausted() {
     assert_eq!(driver.next_event().now_or_never(), None);
 
     far.write_all(b"\n").await.unwrap();
-    tokio::time::sleep(Duration::from_millis(2500)).await;
+    tokio::time::sleep(Duration::from_millis(3500)).await;
     while tokio::task::consume_budget().now_or_never().is_some() {}
     assert_eq!(driver.next_event().now_or_never(), None);
 }

@@ -293,12 +293,12 @@ async fn topic_is_read_ahead_unless_it_has_a_capacity() {
 
 #[tokio::test(start_paused = true)]
 async fn silent_broker_is_replaced() {
-    for (config, seconds) in [(config(), 20..23), (config().profile(Profile::Spring), 30..33)] {
+    for config in [config(), config().profile(Profile::Spring)] {
         let (_client, mut peer, connection) = start_as(config, "heart-beat:10000,0\n").await;
         assert_eq!(header(&connection.connect, "heart-beat"), Some("0,10000"));
         let start = Instant::now();
         peer.accept().await;
-        assert!(seconds.contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
+        assert!((30..33).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
     }
 }
 

@@ -112,7 +112,7 @@ async fn busy_client_needs_the_policy_always_if_the_broker_only_answers_heart_be
             }
             seconds += 1;
         }
-        let expected = if policy == HeartBeatPolicy::Always { 100 } else { 21 };
+        let expected = if policy == HeartBeatPolicy::Always { 100 } else { 31 };
         assert_eq!(seconds, expected, "{policy:?}");
     }
 }
@@ -251,16 +251,13 @@ async fn content_type_is_added_only_for_the_usual_broker_prefixes_of_spring() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn activemq_may_be_silent_for_three_intervals_unless_the_timing_is_set() {
+async fn every_server_may_be_silent_for_three_intervals_unless_the_timing_is_set() {
     let with_heart_beats = config().heart_beat(HeartBeat::every(secs(10)));
-    let cases: [(Config, &[_]); 4] = [
-        (
-            with_heart_beats.clone(),
-            &[(ACTIVEMQ, 30), (RABBITMQ, 20), (ARTEMIS, 20), (ACTIVEMQ, 30)],
-        ),
-        (with_heart_beats.clone().profile(Profile::ActiveMq), &[("", 30)]),
+    let two_intervals = HeartBeatTiming { timeout_intervals: 2, ..HeartBeatTiming::default() };
+    let cases: [(Config, &[_]); 3] = [
+        (with_heart_beats.clone(), &[(ACTIVEMQ, 30), (RABBITMQ, 30), (ARTEMIS, 30), ("", 30)]),
         (with_heart_beats.clone().profile(Profile::Spring), &[(ACTIVEMQ, 30), ("", 30)]),
-        (with_heart_beats.heart_beat_timing(HeartBeatTiming::default()), &[(ACTIVEMQ, 20)]),
+        (with_heart_beats.heart_beat_timing(two_intervals), &[(ACTIVEMQ, 20)]),
     ];
     for (config, sessions) in cases {
         let (client, mut peer, connection) = start(config).await;

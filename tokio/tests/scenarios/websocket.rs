@@ -129,7 +129,7 @@ async fn idle_session_stays_up_although_rabbitmq_omits_heart_beats_after_pongs()
                 socket.send("\n".into()).await.unwrap();
             }
         }
-        sleep(secs(3 * seconds)).await;
+        sleep(secs(4 * seconds)).await;
         assert!(!client.state().is_connected(), "{seconds} s");
     }
 }
@@ -153,13 +153,13 @@ async fn pong_is_no_heart_beat() {
     let pings = socket.filter(|message| ready(message.as_ref().is_ok_and(Message::is_ping)));
     let answered = tokio::spawn(pings.count());
     let mut watch = client.watch();
-    let state = timeout(secs(125), watch.wait_for(|state| !state.is_connected())).await;
+    let state = timeout(secs(185), watch.wait_for(|state| !state.is_connected())).await;
     let failure = state.unwrap().unwrap().last_error.clone().unwrap();
     assert!(
         matches!(failure, Failure::Session { reason: CloseReason::PeerSilent, .. }),
         "{failure}"
     );
-    assert_eq!(answered.await.unwrap(), 6);
+    assert_eq!(answered.await.unwrap(), 9);
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 
 use bytes::{Bytes, BytesMut};
 use futures_sink::Sink;
-use stomp_proto::{Client, Outbox};
+use stomp_proto::{Client, HeartBeatTiming, Outbox};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_tungstenite::WebSocketStream;
@@ -65,7 +65,8 @@ impl MonitoredWebSocket {
             WebSocketStream::from_partially_read(socket, unread, Role::Client, Some(limits)).await;
         let interval = Duration::from_millis(config.websocket_heart_beat.incoming.into());
         // This timeout starts at a ping, so it needs no margin for a server that sends heart-beats late.
-        let timing = config.peer.timing.unwrap_or_default();
+        let without_margin = HeartBeatTiming { timeout_intervals: 2, ..HeartBeatTiming::default() };
+        let timing = config.peer.timing.unwrap_or(without_margin);
         let mut this = Self {
             inner: WebSocket::tungstenite(stream),
             max_message_len: config.websocket.max_message_len,

@@ -170,8 +170,8 @@ async fn broker_that_freezes_while_a_message_waits_leaves_the_outcome_unknown() 
     // The client is not reading, so the second message waits, and the broker's events are paused.
     let large = message(&id, "large").replace('\0', &("x".repeat(2 << 20) + "\0"));
     broker.output.write_frame(&(large + &message(&id, "waiting"))).await;
-    // The heart-beat timeout is 10.5 s, and the ERROR then waits 5 s for the client.
-    sleep(Duration::from_secs(12)).await;
+    // The heart-beat timeout is 15.5 s, and the ERROR then waits 5 s for the client.
+    sleep(Duration::from_secs(17)).await;
     let error = client.frames.collect::<Vec<_>>().await.pop().unwrap();
     assert_eq!(header(&error, "outcome"), Some("unknown"), "{error:.200}");
 }
