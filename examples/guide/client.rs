@@ -10,7 +10,7 @@ use stomp_proto::{Client, ClientConfig, CloseReason, HeartBeat, RequestError};
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1).unwrap_or("localhost:61613".into());
     let socket = TcpStream::connect(address)?;
-    // Heart-beats detect a dead broker on an idle connection.
+    // With heart-beats in both directions, each end notices if the other one dies.
     let config = ClientConfig::new("/").heart_beat(HeartBeat::every(Duration::from_secs(5)));
     let mut driver = Driver::new(Client::new(config, Instant::now())?, socket)?;
     while let Some(event) = driver.next_event() {

@@ -14,7 +14,7 @@ fn refused(config: ClientConfig) -> UsageError {
 #[test]
 fn connect_has_sorted_versions_and_a_fixed_header_order() {
     let plain = connect(config());
-    assert_eq!(plain, "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0");
+    assert_eq!(plain, "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\nheart-beat:0,10000\n\n\0");
     let full = config()
         .header("client-id", "c")
         .header("x", "y:z")
@@ -24,9 +24,9 @@ fn connect_has_sorted_versions_and_a_fixed_header_order() {
     let expected = "CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\nlogin:u\npasscode:p\n\
                     heart-beat:5000,10000\nclient-id:c\nx:y:z\n\n\0";
     assert_eq!(connect(full), expected);
-    assert_eq!(connect(offering(&[V1_0])), "CONNECT\naccept-version:1.0\n\n\0");
+    assert_eq!(connect(offering(&[V1_0])), "CONNECT\naccept-version:1.0\nheart-beat:0,10000\n\n\0");
     let two = offering(&[V1_2, V1_0]);
-    assert_eq!(connect(two), "CONNECT\naccept-version:1.0,1.2\nhost:h\n\n\0");
+    assert_eq!(connect(two), "CONNECT\naccept-version:1.0,1.2\nhost:h\nheart-beat:0,10000\n\n\0");
 }
 
 /// requirements C-012, C-039
@@ -70,7 +70,7 @@ fn invalid_configuration_is_refused() {
     assert_eq!(refused(ClientConfig::without_host()), UsageError::MissingHost);
     assert_eq!(
         connect(ClientConfig::without_host().versions(V1_0)),
-        "CONNECT\naccept-version:1.0\n\n\0"
+        "CONNECT\naccept-version:1.0\nheart-beat:0,10000\n\n\0"
     );
     for owned in
         ["accept-version", "host", "login", "passcode", "heart-beat", "receipt", "content-length"]
@@ -137,7 +137,10 @@ fn subprotocol_fixes_the_offered_and_the_accepted_version() {
     let narrowed = |mismatch| config().subprotocol(V1_1).version_mismatch(mismatch);
     let (fatal, allowed) = (narrowed(VersionMismatch::Fatal), narrowed(VersionMismatch::Allowed));
     for config in [&fatal, &allowed] {
-        assert_eq!(connect(config.clone()), "CONNECT\naccept-version:1.1\nhost:h\n\n\0");
+        assert_eq!(
+            connect(config.clone()),
+            "CONNECT\naccept-version:1.1\nhost:h\nheart-beat:0,10000\n\n\0"
+        );
         assert_eq!(
             ClientEnd::new(config.clone()).receive("CONNECTED\nversion:1.1\n\n\0"),
             ["CONNECTED 1.1"]
@@ -148,7 +151,11 @@ fn subprotocol_fixes_the_offered_and_the_accepted_version() {
     assert_eq!(ClientEnd::new(fatal).close_reason(other), CloseReason::Protocol(error));
     assert_eq!(ClientEnd::new(allowed).receive(other), ["CONNECTED 1.2"]);
     let v1_0 = config().subprotocol(V1_0);
-    assert_eq!(connect(v1_0), "CONNECT\naccept-version:1.0\n\n\0", "host is left out");
+    assert_eq!(
+        connect(v1_0),
+        "CONNECT\naccept-version:1.0\nheart-beat:0,10000\n\n\0",
+        "host is left out"
+    );
 }
 
 /// requirement H-019
@@ -297,9 +304,9 @@ fn debug_shows_the_current_state() {
     assert_eq!(config.split(", versions").next(), Some(start));
     let client = "Client { state: Connecting, subscriptions: 0, pending_receipts: 0, .. }";
     assert_eq!(shown(&app.client), client);
-    assert_eq!(shown(app.client.outbox()), "Outbox { frames: 1, len: 63, written: 0, .. }");
+    assert_eq!(shown(app.client.outbox()), "Outbox { frames: 1, len: 82, written: 0, .. }");
     let connect = app.client.outbox().next_frame().unwrap();
-    assert_eq!(shown(&connect), "OutgoingFrame { len: 63, is_text: true, .. }");
+    assert_eq!(shown(&connect), "OutgoingFrame { len: 82, is_text: true, .. }");
     let connected = app.receive_connected("CONNECTED\nversion:1.2\nserver:s\n\n\0");
     let frame = r#"CONNECTED { headers: {"version": "1.2", "server": "s"}, body: b"" }"#;
     assert_eq!(shown(&connected), frame);

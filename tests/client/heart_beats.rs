@@ -25,6 +25,31 @@ fn negotiation_takes_the_longer_interval_per_direction() {
     }
 }
 
+#[test]
+fn default_client_notices_a_frozen_broker() {
+    let mut app = ClientEnd::with_heart_beats(config(), "10000,10000");
+    app.send_with_receipts(1);
+    app.assert_due(30_500, "CLOSED PeerSilent");
+}
+
+#[test]
+fn default_client_survives_a_handler_that_blocks_its_driver() {
+    let mut app = ClientEnd::with_heart_beats(config(), "10000,10000");
+    assert_eq!(app.client.heart_beat().outgoing, None, "the broker must not expect any");
+    assert_eq!(app.deadline(), Some(30_500));
+    assert_eq!(app.events_at(60_000), NOTHING, "the heart-beats are still in the socket");
+    assert_eq!(app.receive("\n".repeat(6)), NOTHING);
+    assert_eq!(app.deadline(), Some(90_500));
+}
+
+#[test]
+fn heart_beats_can_be_turned_off() {
+    let mut app = ClientEnd::unwritten(config().heart_beat(HeartBeat::NONE));
+    assert_eq!(app.written(), ["CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\0"]);
+    app.receive_connected("CONNECTED\nversion:1.2\nheart-beat:10000,10000\n\n\0");
+    assert_eq!(app.deadline(), None);
+}
+
 /// requirement HB-014
 #[test]
 fn on_1_0_heart_beats_are_used_if_answered() {

@@ -27,7 +27,7 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 /// [`Client`](crate::Client), which also connects and reconnects.
 ///
 /// The driver spawns no task: it reads, writes and sends heart-beats only while you await one of
-/// its methods. A handler that takes longer than the heart-beat interval should run in another
+/// its methods. A handler that takes longer than the outgoing heart-beat interval should run in another
 /// task. The runtime must have its timer enabled.
 ///
 /// # One waker

@@ -1,6 +1,6 @@
 //! A blocking publisher whose API shows no type of stomp-proto.
 //!
-//! It does not subscribe or reconnect, and requests no heart-beats, because its driver runs only
+//! It does not subscribe or reconnect, and sends no heart-beats, because its driver runs only
 //! during calls.
 //!
 //! After any error, drop the publisher and open another. Otherwise a later error can belong to an

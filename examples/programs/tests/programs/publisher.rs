@@ -81,14 +81,14 @@ fn program_reports_a_refused_login() {
 }
 
 #[test]
-fn connect_has_the_host_and_the_login_but_no_heart_beats() {
+fn connect_has_the_host_and_the_login_but_no_outgoing_heart_beats() {
     let (socket, mut broker) = sockets();
     broker.write_all(b"CONNECTED\nversion:1.2\n\n\0").unwrap();
     let mut publisher = Publisher::open(socket, "shop", ("ann", "secret"), SHORT).unwrap();
     assert_times_out(publisher.publish("/q", b""));
     assert_eq!(
         read_frame(&mut broker).unwrap(),
-        "CONNECT\naccept-version:1.0,1.1,1.2\nhost:shop\nlogin:ann\npasscode:secret\n\n"
+        "CONNECT\naccept-version:1.0,1.1,1.2\nhost:shop\nlogin:ann\npasscode:secret\nheart-beat:0,10000\n\n"
     );
 }
 

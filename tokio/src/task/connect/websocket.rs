@@ -27,6 +27,9 @@ const READ_BUFFER_LEN: usize = 16 << 10;
 /// Servers and proxies commonly close a WebSocket after 50 or 60 idle seconds.
 const MAX_SILENCE: Duration = Duration::from_secs(20);
 
+/// The interval of the pings that stand in for declined heart-beats, unless the application sets one.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+
 pub(super) struct MonitoredWebSocket {
     inner: WebSocket<WebSocketStream<Observed>, Message>,
     /// The application's limit, which overrides the profile's.
@@ -63,7 +66,9 @@ impl MonitoredWebSocket {
         let socket = Observed { socket, has_read: false, is_blocked: false, has_unblocked: false };
         let stream =
             WebSocketStream::from_partially_read(socket, unread, Role::Client, Some(limits)).await;
-        let interval = Duration::from_millis(config.websocket_heart_beat.incoming.into());
+        let interval = config
+            .websocket_heart_beat
+            .map_or(PING_INTERVAL, |offer| Duration::from_millis(offer.incoming.into()));
         // This timeout starts at a ping, so it needs no margin for a server that sends heart-beats late.
         let without_margin = HeartBeatTiming { timeout_intervals: 2, ..HeartBeatTiming::default() };
         let timing = config.peer.timing.unwrap_or(without_margin);
