@@ -80,6 +80,7 @@ impl Resubscriptions {
         for handle in &not_renewed {
             subscriptions.remove(*handle);
         }
+        subscriptions.mark_restored();
         not_renewed
     }
 

@@ -38,23 +38,25 @@ fn repeating_a_stale_transaction_sends_each_message_once() {
 
 #[test]
 fn ignoring_a_duplicate_subscription_after_a_reconnect_leaves_one_that_works() {
-    for setup in Setup::all() {
-        let mut pair = setup.connected();
-        let request = SubscribeRequest::new("/topic/a").id("mine");
-        let handle = pair.app.subscribe(&mut pair.client, &request).unwrap();
-        reconnect(&mut pair);
-        assert_eq!(pair.client.subscribe(&request), Err(UsageError::DuplicateSubscription.into()));
+    let unnamed = SubscribeRequest::new("/topic/a");
+    for request in [unnamed.clone().id("mine"), unnamed] {
+        for setup in Setup::all() {
+            let mut pair = setup.connected();
+            let handle = pair.app.subscribe(&mut pair.client, &request).unwrap();
+            reconnect(&mut pair);
+            let duplicate = Err(UsageError::DuplicateSubscription.into());
+            assert_eq!(pair.client.subscribe(&request), duplicate);
 
-        pair.broker.publish_all("/topic/a", ["news"]);
-        pair.drive();
-        assert_eq!(pair.broker.subscribers.len(), 1);
-        assert_eq!(pair.app.bodies(), [b"news"]);
-        assert_eq!(pair.app.message("news").subscription(), Some(handle));
+            pair.broker.publish_all("/topic/a", ["news"]);
+            pair.drive();
+            assert_eq!(pair.broker.subscribers.len(), 1);
+            assert_eq!(pair.app.bodies(), [b"news"]);
+            assert_eq!(pair.app.message("news").subscription(), Some(handle));
 
-        // With a generated id there is no error, and the broker has two subscriptions to serve.
-        pair.subscribe("/topic/a", AckMode::Auto);
-        pair.drive();
-        assert_eq!(pair.broker.subscribers.len(), 2);
+            pair.client.subscribe(&request.clone().id("second")).unwrap();
+            pair.drive();
+            assert_eq!(pair.broker.subscribers.len(), 2);
+        }
     }
 }
 

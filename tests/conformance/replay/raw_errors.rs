@@ -122,7 +122,7 @@ fn client_refuses_to_send_detectably_invalid_frames() {
             }
             ("SUBSCRIBE_no_destination", _) => "request has no destination",
             ("SUBSCRIBE_same_id_twice", _) => {
-                "duplicate subscription id: an active subscription already uses it"
+                "duplicate subscription: its id is in use, or a reconnect has already restored it"
             }
             // 1.0 trims only leading whitespace, so the space after the number is part of the value.
             ("content-length_with_spaces", "0") => {

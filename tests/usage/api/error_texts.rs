@@ -94,7 +94,7 @@ fn usage_errors_have_messages() {
         (UsageError::Stale, "token, handle or id belongs to another session"),
         (
             UsageError::DuplicateSubscription,
-            "duplicate subscription id: an active subscription already uses it",
+            "duplicate subscription: its id is in use, or a reconnect has already restored it",
         ),
         (
             UsageError::UnnamedDurable,
