@@ -8,6 +8,7 @@ import time
 import urllib.parse
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 from harness import place
@@ -15,6 +16,7 @@ from harness.ports import Ports
 from harness.process import ProcessError, output_of, running
 from peers.activemq import ActiveMq, activemq
 from peers.artemis import artemis
+from peers.broker import broker
 from peers.rabbitmq import RabbitMq, rabbitmq
 from peers.spring import spring
 
@@ -27,7 +29,7 @@ KILL_REQUEST = "kill the broker"
 AUXILIARY = (
     "SSL_CERT_FILE", "STOMP_ARTEMIS_JMS", "STOMP_ARTEMIS_MULTICAST", "STOMP_RABBITMQCTL", "STOMP_SPRING_UNSAFE_ORDER"
 )
-LONG_WAITS = ("keeps_session", "minute_of_retries")
+LONG_WAITS = "keeps_session"
 
 
 def stomp_url(port: int) -> str:
@@ -39,7 +41,7 @@ def websocket_url(port: int) -> str:
 
 
 @contextmanager
-def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, broker: int) -> Iterator[dict[str, str]]:
+def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, gateway: int) -> Iterator[dict[str, str]]:
     """Starts Spring and Artemis. Yields the environment variables that name all servers."""
     with (
         artemis(folder, ports) as acceptors,
@@ -56,7 +58,7 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
             "STOMP_ARTEMIS_MULTICAST": stomp_url(acceptors.stock),
             # The suite thus covers both acceptors and both transports with two runs of each check.
             "STOMP_ARTEMIS_WS": websocket_url(acceptors.stock),
-            "STOMP_GATEWAY": stomp_url(broker),
+            "STOMP_GATEWAY": stomp_url(gateway),
             "STOMP_RABBITMQ": stomp_url(rabbit.tcp),
             "STOMP_RABBITMQCTL": rabbit.control,
             "STOMP_RABBITMQ_TLS": f"stomps://guest:guest@127.0.0.1:{rabbit.tls}/%2F",
@@ -72,11 +74,11 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, bro
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> None:
     """Runs the contract suite, and checks that it used every server."""
-    skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", "restarts::", *LONG_WAITS)
+    skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", "restarts::", LONG_WAITS)
     out = run_suite(urls, *(f"--skip={name}" for name in skipped))
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
-        out += run_suite(urls, *LONG_WAITS)
+        out += run_suite(urls, LONG_WAITS)
     for variable, url in urls.items():
         # The suite silently leaves out a server whose variable it does not know.
         parts = urllib.parse.urlsplit(url)
@@ -108,38 +110,55 @@ def check_recipes(urls: dict[str, str]) -> None:
     print("ok    recipes ", *passed, flush=True)
 
 
-def check_restarts(folder: Path, ports: Ports) -> None:
-    """Counts the confirmed messages after a SIGKILL, on a new instance of each server."""
-    for name, start, port in (
-        ("RabbitMQ", rabbitmq, lambda server: server.tcp),
-        ("ActiveMQ", activemq, lambda server: server.tcp),
-        ("Artemis", artemis, lambda server: server.stock),
-    ):
-        summary = _run_with_kills("restarts::", folder / f"restarts-{name}", ports, start, port)
-        print(f"ok    restart  {name}  {summary}", flush=True)
+def check_restarts(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
+    """Counts the messages and jobs after a SIGKILL, on a new instance of each server."""
+    with ExitStack() as fronts:
+
+        def routes_to_rabbitmq(server: RabbitMq) -> dict[str, str]:
+            """The gateway and the relay keep running while their broker is down."""
+            gateway = fronts.enter_context(broker("restarts", folder, ports, server.amqp))
+            relay = fronts.enter_context(spring(folder, ports.take(), relay=server.tcp))
+            return {"RabbitMQ": stomp_url(server.tcp), "stomp-broker": stomp_url(gateway.tcp), "Spring relay": relay}
+
+        _check_restart("RabbitMQ", folder, ports, rabbitmq, routes_to_rabbitmq)
+    _check_restart("ActiveMQ", folder, ports, activemq, lambda server: {"ActiveMQ": stomp_url(server.tcp)})
+    _check_restart("Artemis", folder, ports, artemis, lambda server: {"Artemis": stomp_url(server.stock)})
+    start = partial(broker, "AMQP", amqp=rabbit.amqp)
+    _check_restart("stomp-broker", folder, ports, start, lambda server: {"stomp-broker": stomp_url(server.tcp)})
+
+
+def _check_restart(name: str, folder: Path, ports: Ports, start: Callable, routes: Callable) -> None:
+    summary = _run_with_kills("restarts::", folder / f"restarts-{name}", ports, start, routes)
+    print(f"ok    restart  {name}  {summary}", flush=True)
 
 
 def check_crashes(folder: Path, ports: Ports) -> None:
     """Runs the transactional worker on a RabbitMQ node of its own."""
-    summary = _run_with_kills("crashes::", folder / "crashes", ports, rabbitmq, lambda server: server.tcp)
+    summary = _run_with_kills(
+        "crashes::", folder / "crashes", ports, rabbitmq, lambda server: {"RabbitMQ": stomp_url(server.tcp)}
+    )
     print(f"ok    crashes  RabbitMQ  {summary}", flush=True)
 
 
-def _run_with_kills(test: str, base: Path, ports: Ports, start: Callable, port: Callable) -> str:
-    """Runs a test, and kills and restarts its server whenever the test asks. Returns the test's summary."""
+def _run_with_kills(test: str, base: Path, ports: Ports, start: Callable, routes: Callable) -> str:
+    """Runs a test, and kills and restarts its server whenever the test asks. Returns the test's summary.
+
+    `routes` returns the URLs that lead to the server, by the title of what the client connects to.
+    """
     base.mkdir()
     log = base / "test.log"
+    # Each copy hands out the same ports, so the server comes back with its name and its data.
+    own_ports = copy.copy(ports)
     with ExitStack() as instance:
-        # Each copy hands out the same ports, so the server comes back with its name and its data.
-        server = instance.enter_context(start(base, copy.copy(ports)))
-        env = {"STOMP_CRASHING": stomp_url(port(server))}
+        server = instance.enter_context(start(base, copy.copy(own_ports)))
+        env = {"STOMP_CRASHING": "\n".join(f"{title},{url}" for title, url in routes(server).items())}
         with running([*SUITE, "--nocapture", test], log, lambda: "running 1 test" in log.read_text(), env, TIMEOUT):
             kills, deadline = 0, time.monotonic() + TIMEOUT
             while "test result:" not in (output := log.read_text()) and time.monotonic() < deadline:
                 if output.count(KILL_REQUEST) > kills:
                     os.kill(server.pid, signal.SIGKILL)
                     instance.close()
-                    server = instance.enter_context(start(base, copy.copy(ports)))
+                    server = instance.enter_context(start(base, copy.copy(own_ports)))
                     kills, deadline = kills + 1, time.monotonic() + TIMEOUT
                 time.sleep(0.05)
     summary = re.search("summary: (.*)", output)

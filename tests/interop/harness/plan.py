@@ -126,7 +126,7 @@ class Run:
                 urls = start(contract.servers(folder, ports, rabbit, classic, ours[1].tcp))
                 if self._includes("contract"):
                     contract.check_guarantees(urls, self.is_quick)
-                    contract.check_restarts(folder, ports)
+                    contract.check_restarts(folder, ports, rabbit)
                 if self._includes("recipes"):
                     contract.check_recipes(urls)
             if self._includes("full-disk"):

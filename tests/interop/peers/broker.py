@@ -15,6 +15,7 @@ class Broker:
     name: str
     tcp: int
     ws: int
+    pid: int
     kind: str = "stomp-broker"
 
     def port(self, transport):
@@ -47,5 +48,5 @@ def broker(backend, folder, ports, amqp=None, query=""):
         """It says so of each socket."""
         return log.read_text(errors="replace").count("listening on ") >= 2
 
-    with running(command, log, is_ready):
-        yield Broker(backend, tcp, ws)
+    with running(command, log, is_ready) as pid:
+        yield Broker(backend, tcp, ws, pid)

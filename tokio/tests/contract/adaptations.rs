@@ -18,14 +18,14 @@ pub(crate) async fn binary_body_needs_no_type(f: &Fixture) -> Verdict {
     let mut messages = client.subscribe(&f.queue).await.unwrap();
     let body = &[0x89, b'P', 0xff, 0, 1][..];
     f.confirm(client.send(&f.queue).body(body)).await?;
-    let message = f.next(&mut messages).await?;
+    let message = f.finish(&mut messages).await?;
     ensure(message.body() == body, "the body changed", message)?;
     f.disconnect_and_expect(&client, []).await?;
     f.ensure_clean_end(&client)
 }
 
 pub(crate) async fn only_the_refused_subscribe_fails(f: &Fixture) -> Verdict {
-    // ActiveMQ accepts every destination, but refuses this selector.
+    // ActiveMQ allows reading that queue, but refuses this selector.
     refuse_one_subscribe(f, f.server.forbidden(), "((").await?;
     if f.server == Server::Artemis {
         // Artemis has a different error message for each cause.
@@ -47,7 +47,7 @@ async fn refuse_one_subscribe(f: &Fixture, destination: &str, selector: &str) ->
         for (queue, result) in [&f.queue, &f.results].into_iter().zip(&mut results) {
             let messages = result.as_mut().map_err(|error| error.to_string())?;
             fill(&client, queue, 0..1).await;
-            f.next(messages).await?;
+            f.finish(messages).await?;
         }
         client.disconnect().await;
     }
@@ -88,8 +88,7 @@ pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {
         forbidden = "/queue/denied-address";
         client.send(&f.results).no_receipt().await.unwrap();
     }
-    // ActiveMQ accepts every destination, but refuses this header.
-    transaction.send(forbidden).header("amq-msg-type", "none").await.unwrap();
+    transaction.send(forbidden).await.unwrap();
     let (result, ()) = tokio::join!(transaction.commit(), async {
         sleep(QUIET).await;
         f.network.set(Condition::Up);

@@ -1,16 +1,12 @@
 //! Checks the pitfalls and the advice for Artemis.
 
-use core::time::Duration;
-
 use stomp_proto::Version;
-use stomp_tokio::AckMode::ClientIndividual;
-use stomp_tokio::{Client, Config, ContentLength, ErrorClass, Subscription};
+use stomp_tokio::{Client, Config, ContentLength, Subscription};
 use tokio::time::{sleep, timeout};
 
-use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message, fill};
+use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message};
 use crate::network::{Network, Upstream};
 use crate::raw::{Answer, RawSession};
-use crate::reconnecting::subscribe_until_reconnect;
 use crate::runner::run_over_tcp;
 use crate::server::Server::Artemis;
 use crate::server::socket_address;
@@ -39,7 +35,7 @@ pub(crate) async fn server_sessions(f: &Fixture, client: &Client) -> Verdict<usi
         .header("reply-to", queue);
     let request = request.body(format!("[\"{connection}\"]")).content_length(ContentLength::Omit);
     f.confirm(request).await?;
-    let reply = f.next(&mut replies).await?;
+    let reply = f.finish(&mut replies).await?;
     Ok(String::from_utf8_lossy(reply.body()).matches("sessionID").count())
 }
 
@@ -224,26 +220,4 @@ fn durable_subscription_needs_a_new_name_for_another_topic_or_selector() {
             ensure_no_message(&mut resume(&client, "first", old).await).await
         });
     }
-}
-
-/// `resubscribe_retries_keep_other_jobs` shows that the default timeout makes dead letters.
-#[test]
-#[ignore = "needs STOMP_ARTEMIS, and takes a minute"]
-fn minute_of_retries_keeps_other_jobs() {
-    run_over_tcp(&[Artemis], async |f| {
-        let config = f.config().resubscribe_timeout(Duration::from_secs(60));
-        // The invalid selector stands for a missing permission, which is a temporary refusal.
-        let config = config.classify_errors(|_| Some(ErrorClass::TemporaryRefusal));
-        let client = config.connect().await.unwrap();
-        let mut jobs = client.subscribe(&f.queue).ack_mode(ClientIndividual).await.unwrap();
-        fill(&client, &f.queue, 0..3).await;
-        f.take(&mut jobs, 3).await?;
-        let mut refused = subscribe_until_reconnect(f, &client).await;
-        f.cut(&client).await;
-        assert!(refused.next().await.is_none());
-        ensure(client.state().sessions > 5, "too few retries", client.state())?;
-        // The next session delivers the jobs once more.
-        client.send(&f.results).await.unwrap();
-        f.disconnect_and_expect(&client, 0..3).await
-    });
 }

@@ -11,6 +11,7 @@ use stomp_tokio::{AckMode, Backoff, Client, Config, Error, Message};
 use tokio::time::timeout;
 
 use crate::fixture::{fill, number};
+use crate::server::Server;
 
 const JOBS: u32 = 100_000;
 const KILLS: u64 = 10;
@@ -19,10 +20,17 @@ const CONCURRENCY: u16 = 200;
 /// Once every job was seen, a pause of this length means that the queue is empty.
 const IDLE: Duration = Duration::from_secs(5);
 
+/// Returns the ways to the broker. Each line of the variable has a server's title, a comma and a URL.
+pub(crate) fn routes() -> Vec<(Server, String)> {
+    let routes = std::env::var("STOMP_CRASHING").expect("run tests/interop/run");
+    let routes = routes.lines().map(|route| route.split_once(',').unwrap());
+    routes.map(|(title, url)| (Server::with_title(title), url.to_owned())).collect()
+}
+
 #[tokio::test]
 #[ignore = "needs tests/interop/run, which kills the broker"]
 async fn committed_results_survive_crashes() {
-    let url = std::env::var("STOMP_CRASHING").expect("run tests/interop/run --only crashes");
+    let (_, url) = &routes()[0];
     let backoff = Backoff { longest: Duration::from_secs(1), ..Backoff::default() };
     let client = Config::new(url.parse().unwrap()).backoff(backoff).connect().await.unwrap();
     fill(&client, "/queue/jobs", 0..JOBS).await;
@@ -84,7 +92,8 @@ async fn read_results(client: &Client) -> BTreeSet<(u32, usize)> {
     let (mut results, mut stored) =
         (client.subscribe("/queue/results").prefetch(1000).await.unwrap(), BTreeSet::new());
     loop {
-        let result = results.next().await.unwrap();
+        let result = results.recv().await.unwrap();
+        result.ack().await.unwrap();
         let Some(attempt) = result.header("attempt") else { return stored };
         stored.insert((number(&result), attempt.parse().unwrap()));
     }

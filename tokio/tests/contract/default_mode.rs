@@ -1,11 +1,15 @@
-//! The shortest worker, through each way in which it can end, and the shortest durable subscription.
+//! The default mode, in which only `ack` consumes a job, and the shortest durable subscription.
 
+use core::error::Error as StdError;
 use core::time::Duration;
 
-use stomp_tokio::{Client, Error, Message};
+use stomp_tokio::{Client, EndReason, Error, Message, Subscription, Version};
 use tokio::time::Instant;
 
-use crate::fixture::{Fixture, Verdict, ensure, fill, number};
+use crate::fixture::{
+    Fixture, Verdict, ensure, ensure_no_message, ensure_one_session, fill, number,
+};
+use crate::reconnecting::queue_of_type;
 use crate::runner::run_only;
 use crate::server::Server::{ActiveMq, Artemis, RabbitMq, StompBroker};
 
@@ -13,17 +17,18 @@ const JOBS: u32 = 20;
 /// The job at which the worker ends.
 const LAST: u32 = 3;
 
-/// The worker of the documentation.
+/// The loop of the documentation.
 async fn work(
     client: Client,
     queue: String,
-    mut handle: impl AsyncFnMut(&Message) -> Result<(), Error>,
-) -> Result<(), Error> {
+    mut handle: impl AsyncFnMut(&Message),
+) -> Result<(), Box<dyn StdError>> {
     let mut jobs = client.subscribe(queue).await?;
-    while let Some(job) = jobs.next().await {
-        handle(&job).await?;
+    loop {
+        let job = jobs.recv().await?;
+        handle(&job).await;
+        job.ack().await?;
     }
-    Ok(())
 }
 
 async fn client_with_jobs(f: &Fixture) -> Client {
@@ -32,61 +37,110 @@ async fn client_with_jobs(f: &Fixture) -> Client {
     client
 }
 
-pub(crate) async fn killed_worker_leaves_its_job(f: &Fixture) -> Verdict {
+pub(crate) async fn panicking_loop_leaves_its_job(f: &Fixture) -> Verdict {
     let client = client_with_jobs(f).await;
-    // The server sees what it sees of a killed process: the connection ends without another frame.
-    let handle = async |job: &Message| {
-        if number(job) < LAST {
-            return Ok(());
-        }
-        f.go_offline(&client).await;
-        Err(Error::Closed)
-    };
-    work(client.clone(), f.queue.clone(), handle).await.unwrap_err();
-    f.disconnect_and_expect(&client, LAST..JOBS).await
-}
-
-pub(crate) async fn panicking_worker_leaves_its_job(f: &Fixture) -> Verdict {
-    let client = client_with_jobs(f).await;
-    let handle = async |job: &Message| {
-        assert!(number(job) < LAST, "this handler is meant to panic");
-        Ok(())
-    };
+    let handle =
+        async |job: &Message| assert!(number(job) < LAST, "this handler is meant to panic");
     let tasks = tokio::task::LocalSet::new();
     let worker = tasks.spawn_local(work(client.clone(), f.queue.clone(), handle));
     assert!(tasks.run_until(worker).await.unwrap_err().is_panic());
     f.disconnect_and_expect(&client, LAST..JOBS).await
 }
 
-pub(crate) async fn stopped_worker_leaves_the_later_jobs(f: &Fixture) -> Verdict {
+pub(crate) async fn disconnect_leaves_the_job_in_hand(f: &Fixture) -> Verdict {
     let client = client_with_jobs(f).await;
     let handle = async |job: &Message| {
         if number(job) == LAST {
             client.disconnect().await;
         }
-        Ok(())
     };
-    work(client.clone(), f.queue.clone(), handle).await.unwrap();
-    f.audit(&f.queue).await.holds(LAST + 1..JOBS).await
+    let error = work(client.clone(), f.queue.clone(), handle).await.unwrap_err();
+    ensure(error.downcast_ref() == Some(&Error::Closed), "expected Closed from `ack`", error)?;
+    f.audit(&f.queue).await.holds(LAST..JOBS).await
 }
 
 pub(crate) async fn cut_repeats_only_the_job_in_hand(f: &Fixture) -> Verdict {
     let client = client_with_jobs(f).await;
+    let mut jobs = client.subscribe(&f.queue).await.unwrap();
     let mut done = Vec::new();
-    let handle = async |job: &Message| {
-        done.push(number(job));
-        if done.len() == LAST as usize + 1 {
+    for turn in 0..=JOBS {
+        let job = f.next(&mut jobs).await?;
+        if turn == LAST {
             f.cut(&client).await;
         }
-        if done.len() == JOBS as usize + 1 {
-            client.disconnect().await;
-        }
-        job.ack().await
-    };
-    work(client.clone(), f.queue.clone(), handle).await.unwrap();
+        job.ack().await.unwrap();
+        done.push(number(&job));
+    }
     done.sort_unstable();
     ensure(done.iter().copied().eq((0..=LAST).chain(LAST..JOBS)), "wrong jobs", &done)?;
-    f.audit(&f.queue).await.holds([]).await
+    f.disconnect_and_expect(&client, []).await
+}
+
+async fn ensure_unacknowledged(jobs: &mut Subscription) -> Verdict {
+    let next = jobs.recv().await;
+    ensure(matches!(next, Err(EndReason::Unacknowledged)), "expected Unacknowledged", next)
+}
+
+pub(crate) async fn forgotten_job_stays_in_its_queue(f: &Fixture) -> Verdict {
+    for is_dropped in [false, true] {
+        let client = client_with_jobs(f).await;
+        let mut jobs = client.subscribe(&f.queue).await.unwrap();
+        f.finish(&mut jobs).await?;
+        let mut job = Some(f.next(&mut jobs).await?);
+        if is_dropped {
+            drop(job.take());
+        }
+        ensure_unacknowledged(&mut jobs).await?;
+        f.disconnect_and_expect(&client, 1..JOBS).await?;
+    }
+    Ok(())
+}
+
+/// Another consumer gets the job while the first one is still connected.
+pub(crate) async fn dropped_job_returns_at_once(f: &Fixture) -> Verdict {
+    for kind in ["classic", "quorum"] {
+        let queue = queue_of_type(f, &format!("{}-{kind}", f.queue), kind).await;
+        let client = f.client().await;
+        fill(&client, &queue, 0..2).await;
+        let mut jobs = client.subscribe(&queue).prefetch(2).await.unwrap();
+        let (dropped, held) = (f.next(&mut jobs).await?, f.next(&mut jobs).await?);
+        drop(dropped);
+        ensure_unacknowledged(&mut jobs).await?;
+        held.ack_confirmed().await.unwrap();
+        // The receipt shows that the server has read the earlier frames.
+        fill(&client, &f.results, 0..1).await;
+        f.audit(&queue).await.holds([0]).await?;
+        ensure_one_session(&client)?;
+        client.disconnect().await;
+        f.audit(&queue).await.holds([]).await?;
+    }
+    Ok(())
+}
+
+/// STOMP 1.0 defines only cumulative ACKs.
+pub(crate) async fn ack_on_1_0_spares_the_running_jobs(f: &Fixture) -> Verdict {
+    let client = f.client_of_version(Version::V1_0).await;
+    fill(&client, &f.queue, 0..5).await;
+    let mut jobs = client.subscribe(&f.queue).prefetch(3).await.unwrap();
+    let running = f.take(&mut jobs, 3).await?;
+    running[2].ack().await.unwrap();
+    f.expect_in_one_session(&client, [0, 1, 3, 4]).await
+}
+
+/// Artemis does not identify itself in STOMP 1.0.
+#[test]
+#[ignore = "needs STOMP_ARTEMIS"]
+fn unidentified_server_on_1_0_gives_one_job_at_a_time() {
+    run_only(&[Artemis], async |f| {
+        fill(&f.direct_client().await, &f.queue, 0..5).await;
+        let client = f.config().versions(Version::V1_0).connect().await.unwrap();
+        let mut jobs = client.subscribe(&f.queue).prefetch(3).await.unwrap();
+        let first = f.next(&mut jobs).await?;
+        ensure_no_message(&mut jobs).await?;
+        first.ack().await.unwrap();
+        let _running = f.next(&mut jobs).await?;
+        f.disconnect_and_expect(&client, 1..5).await
+    });
 }
 
 /// Nagle's algorithm would delay each job by 40 ms.
@@ -97,7 +151,7 @@ pub(crate) async fn next_job_arrives_without_a_pause(f: &Fixture) -> Verdict {
     let mut waits = Vec::new();
     for _ in 0..100 {
         let start = Instant::now();
-        f.next(&mut jobs).await?;
+        f.finish(&mut jobs).await?;
         waits.push(start.elapsed());
     }
     // A busy machine delays some jobs too, so only the fastest ones count.
@@ -130,13 +184,40 @@ fn durable_subscription_keeps_messages_while_its_program_is_away() {
             for run in [0..0, 0..LAST, LAST..JOBS] {
                 let client = config.clone().connect().await.unwrap();
                 let mut news = client.subscribe(&destination).durable(name).await.unwrap();
-                let taken = f.take(&mut news, run.len()).await?;
-                ensure(taken.iter().map(number).eq(run.clone()), "wrong messages", &taken)?;
+                for expected in run.clone() {
+                    let message = f.finish(&mut news).await?;
+                    ensure(number(&message) == expected, "wrong message", message)?;
+                }
                 client.disconnect().await;
                 if run.is_empty() {
                     fill(&sender, &destination, 0..JOBS).await;
                 }
             }
+        }
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ or STOMP_ARTEMIS"]
+fn durable_backlog_needs_the_same_client_id() {
+    run_only(&[ActiveMq, Artemis], async |f| {
+        let name = f.queue.trim_start_matches("/queue/");
+        let topic = format!("/topic/{name}");
+        let sender = f.direct_client().await;
+        let error = sender.subscribe(&topic).durable(name).await.unwrap_err();
+        let has_advice = error.to_string().contains("stays the same");
+        ensure(error == Error::MissingClientId && has_advice, "wrong error", error)?;
+
+        // Each run sends its number, and then reads the oldest message that was kept for its id.
+        for (run, id, oldest) in [(0, "a", 0), (1, "b", 1), (2, "a", 1)] {
+            let config = f.direct_config.clone().header("client-id", format!("{name}-{id}"));
+            let client = config.wait_for_broker(true).connect().await.unwrap();
+            let mut news = client.subscribe(&topic).durable(name).await.unwrap();
+            fill(&sender, &topic, run..run + 1).await;
+            let message = f.finish(&mut news).await?;
+            ensure(number(&message) == oldest, "wrong message", message)?;
+            client.disconnect().await;
         }
         Ok(())
     });

@@ -56,7 +56,7 @@ fn denied_subscribe_fails_and_other_subscriptions_work() {
         if !denies_transient_queues(f).await {
             let mut shared = result.map_err(|error| error.to_string())?;
             fill(&client, &topic(f), 0..1).await;
-            f.next(&mut shared).await?;
+            f.finish(&mut shared).await?;
             ensure_one_session(&client)?;
         } else if f.server == RabbitMq && f.transport == Transport::WebSocket {
             // The plugin closes the connection without an ERROR.

@@ -154,7 +154,7 @@ pub(crate) async fn reused_id_gets_no_old_message(f: &Fixture) -> Verdict {
     let mut old = subscribe(&f.queue).prefetch(prefetch).await.unwrap();
     f.next(&mut old).await?;
     drop(old);
-    // ActiveMQ accepts every destination, but refuses this selector.
+    // ActiveMQ allows reading that queue, but refuses this selector.
     let result = subscribe(f.server.forbidden()).header("selector", "((").await;
     ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
     f.disconnect_and_expect(&client, 0..count).await

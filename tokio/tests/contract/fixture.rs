@@ -132,6 +132,13 @@ impl Fixture {
         next.ok_or_else(|| format!("a message is missing: {subscription:?}"))
     }
 
+    /// Takes the next message, and acknowledges it.
+    pub(crate) async fn finish(&self, subscription: &mut Subscription) -> Verdict<Message> {
+        let message = self.next(subscription).await?;
+        message.ack().await.map_err(|error| format!("an ACK failed: {error}"))?;
+        Ok(message)
+    }
+
     pub(crate) async fn take(
         &self,
         from: &mut Subscription,
@@ -149,7 +156,8 @@ impl Fixture {
     pub(crate) async fn audit<'a>(&'a self, queue: &'a str) -> Audit<'a> {
         let (client, mut subscription) = (self.direct_client().await, None);
         if self.server == Server::Spring {
-            let subscription = subscription.insert(client.subscribe(queue).await.unwrap());
+            let subscribe = client.subscribe(queue).ack_mode(AckMode::Auto);
+            let subscription = subscription.insert(subscribe.await.unwrap());
             client.send(queue).body(MARKER).await.unwrap();
             subscription.next().await.unwrap();
         }
@@ -164,6 +172,20 @@ impl Fixture {
     ) -> Verdict {
         client.disconnect().await;
         self.audit(&self.queue).await.holds(jobs).await
+    }
+
+    /// Checks that the server accepts all frames so far, and then disconnects and counts the jobs.
+    ///
+    /// This suits an ACK that lets another job in. RabbitMQ closes a WebSocket with an error if that
+    /// job arrives during DISCONNECT.
+    pub(crate) async fn expect_in_one_session(
+        &self,
+        client: &Client,
+        jobs: impl IntoIterator<Item = u32>,
+    ) -> Verdict {
+        self.confirm(client.send(&self.results)).await?;
+        ensure_one_session(client)?;
+        self.disconnect_and_expect(client, jobs).await
     }
 
     /// Checks that a client that has disconnected had one session, which did not fail.
@@ -188,11 +210,16 @@ pub(crate) struct Audit<'a> {
 }
 
 impl Audit<'_> {
+    /// Like [`read_until`](Self::read_until), for a count of messages.
+    pub(crate) async fn read(self, expected: usize) -> Vec<u32> {
+        self.read_until(&|numbers| numbers.len() >= expected).await
+    }
+
     /// Returns the numbers in the queue, in order of delivery.
     ///
     /// A marker shows where the queue ends. Brokers requeue the messages of a closed connection
-    /// asynchronously, so this also waits for the `expected` count, and then briefly for more.
-    pub(crate) async fn read(self, expected: usize) -> Vec<u32> {
+    /// asynchronously, so this also waits until the numbers are complete, and then briefly for more.
+    pub(crate) async fn read_until(self, is_complete: &dyn Fn(&[u32]) -> bool) -> Vec<u32> {
         let mut messages = match self.subscription {
             Some(subscription) => subscription,
             None => self.client.subscribe(self.queue).ack_mode(AckMode::Auto).await.unwrap(),
@@ -207,8 +234,9 @@ impl Audit<'_> {
             numbers.push(number(&message));
         }
         let quiet = self.fixture.shorten(QUIET);
-        let limit = |count| if count < expected { self.fixture.timeout } else { quiet };
-        while let Ok(message) = timeout(limit(numbers.len()), messages.next()).await {
+        let limit =
+            |numbers: &[u32]| if is_complete(numbers) { quiet } else { self.fixture.timeout };
+        while let Ok(message) = timeout(limit(&numbers), messages.next()).await {
             numbers.push(number(&message.unwrap()));
         }
         ensure_one_session(&self.client).unwrap();

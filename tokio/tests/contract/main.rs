@@ -8,6 +8,7 @@
 #![cfg(test)]
 
 mod fixture;
+mod logs;
 mod network;
 mod raw;
 mod runner;
@@ -22,6 +23,7 @@ mod default_mode;
 mod ending;
 mod full_disk;
 mod guarantees;
+mod jobs;
 mod reconnecting;
 mod recovery;
 mod sending;
@@ -31,6 +33,7 @@ mod transactions;
 // Tests for particular servers.
 mod activemq_websocket;
 mod artemis;
+mod artemis_window;
 mod blocking;
 mod bursts;
 mod cluster;
@@ -40,6 +43,7 @@ mod denied_queues;
 mod forwarding;
 mod odd_frames;
 mod pitfalls;
+mod queue_names;
 mod quiet;
 mod restarts;
 mod spring_binary;

@@ -27,7 +27,7 @@ async fn idle_sessions_stay_up() {
         let [title, transport, url] = route.split(',').collect::<Vec<_>>()[..] else {
             panic!("invalid route: {route}");
         };
-        let server = Server::ALL.into_iter().find(|server| server.title() == title).unwrap();
+        let server = Server::with_title(title);
         for (outgoing, incoming) in OFFERS {
             let config = server
                 .configure(Config::new(url.parse().unwrap()))

@@ -63,7 +63,7 @@ pub(crate) async fn content_is_unchanged(f: &Fixture) -> Verdict {
         let send =
             client.send(&f.queue).header("content-type", content_type).header("x-note", value);
         f.confirm(send.content_length(length).body(body.clone())).await?;
-        let message = f.next(&mut messages).await?;
+        let message = f.finish(&mut messages).await?;
         ensure(message.body() == &body, "the body changed", &message)?;
         let note = message.header("x-note");
         ensure(note.as_deref() == Some(value), "the header changed", note)?;
@@ -76,7 +76,9 @@ pub(crate) async fn lost_receipt_is_unknown(f: &Fixture) -> Verdict {
     let mut arrivals = reader.subscribe(&f.queue).await.unwrap();
     f.network.set(Condition::RepliesStall);
     let receipts = start_sending(&client, &f.queue, 0..10).await;
-    f.take(&mut arrivals, 10).await?;
+    for _ in 0..10 {
+        f.finish(&mut arrivals).await?;
+    }
     f.cut(&client).await;
     for result in join_all(receipts).await {
         ensure(matches!(result, Err(SendError::Unknown { .. })), "expected Unknown", result)?;
@@ -100,8 +102,7 @@ pub(crate) async fn at_least_once_resends(f: &Fixture) -> Verdict {
 
 pub(crate) async fn refused_send_is_rejected(f: &Fixture) -> Verdict {
     let (audit, client) = (f.audit(&f.queue).await, f.client().await);
-    // ActiveMQ accepts every destination, but refuses this header.
-    let result = client.send(f.server.forbidden()).header("amq-msg-type", "none").await;
+    let result = client.send(f.server.forbidden()).await;
     ensure(matches!(result, Err(SendError::Rejected { .. })), "expected Rejected", result)?;
     fill(&client, &f.queue, 0..3).await;
     client.disconnect().await;

@@ -10,7 +10,7 @@ use crate::server::Server::{Relay, Spring};
 const BODY: &[u8] = &[0x08, 0xac, 0x02];
 
 async fn receives(f: &Fixture, from: &mut Subscription, body: &[u8], sent_to: &str) -> Verdict {
-    let message = f.next(from).await.map_err(|reason| format!("{sent_to}: {reason}"))?;
+    let message = f.finish(from).await.map_err(|reason| format!("{sent_to}: {reason}"))?;
     ensure(message.body() == body, &format!("{sent_to}: wrong body"), message)
 }
 

@@ -138,7 +138,9 @@ fn quiet_subscription_delays_no_other_without_receipts() {
             while_sending(&sender, &busy, client.subscribe(&busy)).await.unwrap(),
         );
         f.cut(&client).await;
-        while refused.next().await.is_some() {}
+        while let Ok(message) = refused.recv().await {
+            message.ack().await.unwrap();
+        }
         let restored = async {
             while !is_active(&busy_subscription) {
                 sleep(QUIET / 10).await;

@@ -30,7 +30,7 @@ async fn listen(
 ) -> Verdict<Subscription> {
     let mut subscription = subscribe.await.unwrap();
     client.send(destination).await.unwrap();
-    f.next(&mut subscription).await?;
+    f.finish(&mut subscription).await?;
     Ok(subscription)
 }
 
@@ -44,7 +44,7 @@ async fn publish(f: &Fixture, destination: &str) -> Verdict {
         let round_trip = timeout(MAX_DELAY, async {
             sender.send(destination).body(padded(index, LEN)).await.unwrap();
             sender.send(&echo).body(padded(index, LEN)).await.unwrap();
-            echoes.next().await.unwrap();
+            echoes.recv().await.unwrap().ack().await.unwrap();
         });
         ensure(round_trip.await.is_ok(), "the sender's session is stalled at message", index)?;
     }
@@ -63,7 +63,7 @@ fn client_buffers_the_backlog_of_a_reader_that_takes_nothing() {
         let mut backlog = listen(f, &reader, &f.queue, reader.subscribe(&f.queue)).await?;
         publish(f, &f.queue).await?;
         for index in 0..COUNT {
-            let received = number(&f.next(&mut backlog).await?);
+            let received = number(&f.finish(&mut backlog).await?);
             ensure(received == index, &format!("expected message {index}"), received)?;
         }
         ensure_one_session(&reader)
@@ -78,9 +78,15 @@ fn small_capacity_loses_the_session_of_a_reader_that_takes_nothing() {
         let subscribe = reader.subscribe(&f.queue).capacity(64);
         let mut backlog = listen(f, &reader, &f.queue, subscribe).await?;
         publish(f, &f.queue).await?;
+        let read_all = async {
+            for _ in 0..COUNT {
+                f.finish(&mut backlog).await?;
+            }
+            Err("the session survived".to_owned())
+        };
         tokio::select! {
             () = wait_for_failure(&reader) => Ok(()),
-            all = f.take(&mut backlog, COUNT as usize) => Err(format!("the session survived: {:?}", all.err())),
+            verdict = read_all => verdict,
         }
     });
 }

@@ -8,7 +8,7 @@ use stomp_tokio::{Error, HeartBeat};
 use tokio::time::sleep;
 
 use crate::fixture::{
-    Fixture, Verdict, ensure, ensure_no_message, ensure_one_session, fill, number, padded,
+    Fixture, QUIET, Verdict, ensure, ensure_no_message, ensure_one_session, fill, number, padded,
 };
 use crate::server::Server;
 
@@ -25,7 +25,7 @@ pub(crate) async fn subscription_survives_reconnect(f: &Fixture) -> Verdict {
 
 pub(crate) async fn refused_subscribe_is_rejected(f: &Fixture) -> Verdict {
     let (client, mut jobs) = f.worker(ClientIndividual, 0).await;
-    // ActiveMQ accepts every destination, but refuses this selector.
+    // ActiveMQ allows reading that queue, but refuses this selector.
     let result = client.subscribe(f.server.forbidden()).header("selector", "((").await;
     ensure(matches!(result, Err(Error::Rejected { .. })), "expected Rejected", result)?;
     fill(&client, &f.queue, 0..1).await;
@@ -41,7 +41,7 @@ pub(crate) async fn unsubscribe_stops_delivery(f: &Fixture) -> Verdict {
     // Without receipts, only a round trip shows that the server has processed those frames.
     let mut echo = client.subscribe(&f.results).await.unwrap();
     fill(&client, &f.results, 0..1).await;
-    f.next(&mut echo).await?;
+    f.finish(&mut echo).await?;
     let before = client.stats().await.unwrap().frames_received;
     for number in 0..10 {
         client.send(&f.queue).body(number.to_string()).no_receipt().await.unwrap();
@@ -94,7 +94,7 @@ pub(crate) async fn unread_subscription_blocks_nothing(f: &Fixture) -> Verdict {
     let (client, mut unread) = f.worker(Auto, 200).await;
     let mut other = client.subscribe(&f.results).await.unwrap();
     fill(&client, &f.results, 0..1).await;
-    f.next(&mut other).await?;
+    f.finish(&mut other).await?;
     f.take(&mut unread, 200).await?;
     f.disconnect_and_expect(&client, []).await
 }
@@ -135,11 +135,33 @@ pub(crate) async fn temporary_queue_is_private(f: &Fixture) -> Verdict {
     f.disconnect_and_expect(&service, []).await
 }
 
+/// ActiveMQ answers such a reply with an ERROR, but keeps the connection.
+pub(crate) async fn responder_outlives_a_requester(f: &Fixture) -> Verdict {
+    let (service, requester) = (f.client().await, f.direct_client().await);
+    let mut requests = service.subscribe(&f.queue).await.unwrap();
+    let request = tokio::select! {
+        reply = requester.request(&f.queue, "0").into_future() => panic!("{reply:?}"),
+        request = f.next(&mut requests) => request?,
+    };
+    requester.disconnect().await;
+    // The server deletes the temporary queue after it has confirmed DISCONNECT.
+    sleep(f.shorten(QUIET * 3)).await;
+
+    request.reply().unwrap().no_receipt().await.unwrap();
+    f.confirm(request.reply().unwrap()).await?;
+    let transaction = service.begin().await.unwrap();
+    transaction.send(request.header("reply-to").unwrap()).await.unwrap();
+    transaction.ack(&request).await.unwrap();
+    transaction.commit().await.map_err(|error| format!("the commit failed: {error}"))?;
+    f.disconnect_and_expect(&service, []).await?;
+    f.ensure_clean_end(&service)
+}
+
 pub(crate) async fn request_fails_with_its_session(f: &Fixture) -> Verdict {
     let (service, client) = (f.direct_client().await, f.client().await);
     let mut requests = service.subscribe(&f.queue).await.unwrap();
     let (result, ()) = tokio::join!(client.request(&f.queue, "0").into_future(), async {
-        f.next(&mut requests).await.unwrap();
+        f.finish(&mut requests).await.unwrap();
         f.cut(&client).await;
     });
     ensure(matches!(result, Err(Error::ConnectionLost)), "expected ConnectionLost", result)?;
