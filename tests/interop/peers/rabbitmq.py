@@ -41,6 +41,8 @@ CONFIG = """\
 load_definitions = {definitions}
 listeners.tcp.1 = 127.0.0.1:{amqp}
 listeners.ssl.1 = 127.0.0.1:{amqps}
+# A busy machine can exceed the default of 5 s.
+ssl_handshake_timeout = 60000
 ssl_options.cacertfile = {files.authority}
 ssl_options.certfile = {files.server}
 ssl_options.keyfile = {files.server_key}
