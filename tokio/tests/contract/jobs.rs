@@ -156,8 +156,8 @@ impl<'a> Run<'a> {
         let mut found = self.f.audit(&self.failed).await.read(0).await;
         ensure(found.iter().all(|job| fails(*job)), "a good job was forwarded", &found)?;
         found.extend(&self.progress.borrow().done);
-        let missing = |left: &[u32]| {
-            Vec::from_iter((0..JOBS).filter(|job| !found.contains(job) && !left.contains(job)))
+        let missing = |left: &[u32]| -> Vec<u32> {
+            (0..JOBS).filter(|job| !found.contains(job) && !left.contains(job)).collect()
         };
         let audit = self.f.audit(&self.queue).await;
         let left = audit.read_until(&|left| missing(left).is_empty()).await;
@@ -231,7 +231,7 @@ fn each_job_runs_once_on_springs_simple_broker() {
         for program in PROGRAMS {
             let run = Run::new(f, program).await;
             let failed = f.audit(&run.failed).await;
-            let good = Vec::from_iter((0..JOBS).filter(|job| !fails(*job)));
+            let good: Vec<_> = (0..JOBS).filter(|job| !fails(*job)).collect();
             run.progress.send_modify(|progress| progress.may_go_on = true);
             let script = async {
                 // The program has queued its SUBSCRIBE by now, and Spring keeps the order.

@@ -143,7 +143,7 @@ async fn runs_of_one_manual_ack_get_every_job_of_the_gateways_quorum_queue() {
         client.disconnect().await;
     }
     done.sort_unstable();
-    assert_eq!(done, Vec::from_iter(0..RUNS));
+    assert_eq!(done, (0..RUNS).collect::<Vec<_>>());
 }
 
 /// RabbitMQ refuses a subscription to it that acknowledges.

@@ -41,7 +41,7 @@ async fn restart_loses_nothing() {
         })
     });
     try_join_all(runs).await.unwrap();
-    let titles = Vec::from_iter(routes.iter().map(|(server, _)| server.title()));
+    let titles: Vec<_> = routes.iter().map(|(server, _)| server.title()).collect();
     println!("summary: no confirmed message or job is lost through {}", titles.join(", "));
 }
 
