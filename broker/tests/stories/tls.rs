@@ -307,6 +307,9 @@ fn damaged_section_is_neither_skipped_nor_quoted() {
         let error = refusal(&chain, key.as_bytes());
         assert!(error.starts_with("the certificate file "), "{error}");
     }
+    let joined = format!("\u{feff}{leaf}\u{feff}{intermediate}");
+    let error = refusal(joined.as_bytes(), key.as_bytes());
+    assert!(error.contains("byte order mark"), "{error}");
     for file in damaged_forms(leaf, key) {
         let error = refusal(identity.chain().as_bytes(), &file);
         assert!(error.starts_with("the private key file "), "{error}");
