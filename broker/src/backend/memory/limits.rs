@@ -25,6 +25,9 @@ pub struct MemoryLimits {
     /// eighths. Messages for active consumers are accepted up to three quarters. Beyond that, a queue
     /// can hold only its share, `max_len / 4 / max_queues` (16 KiB by default). A client that fills
     /// queues therefore does not block the others. A request may take at most half.
+    ///
+    /// A dead letter takes over the memory of the rejected message. It waits for memory only above three
+    /// quarters, and only if it needs more than it frees or leaves a queue that is within its share.
     pub max_len: usize,
     /// How long a SEND to a full queue may wait before its session ends. Default: 30 s.
     pub max_wait: Duration,

@@ -6,8 +6,8 @@
 //! |---|---|
 //! | 1/2 (the pool) | any message |
 //! | 5/8 | a worker's messages for the queue that it consumes, and a request whose turn has come |
-//! | 3/4 | messages for an exclusive queue, or for an empty queue with a consumer |
-//! | all | messages that fit into their queue's share |
+//! | 3/4 | messages for an exclusive queue or for an empty queue with a consumer, and dead letters |
+//! | all | messages that fit into their queue's share, and a backlog's dead letters that add nothing |
 //!
 //! [`Memory`](crate::backend::Memory#slow-subscribers) describes which queues overflow.
 
@@ -17,6 +17,7 @@ use core::cmp::Reverse;
 use stomp_proto::SharedStr;
 
 use super::Store;
+use super::dead_letters::Replaced;
 use crate::backend::memory::limits::MemoryLimits;
 use crate::backend::memory::queue::{Queue, QueueId, SessionId};
 use crate::backend::memory::refusal::{self, Refusal};
@@ -34,11 +35,19 @@ pub(super) struct Sender {
     pub(super) turns: BTreeSet<QueueId>,
     /// Whether it takes the memory that a younger request would get otherwise.
     pub(super) has_memory_turn: bool,
+    /// What its dead letters replace, as of its latest attempt.
+    pub(super) replaced: Option<Replaced>,
 }
 
 impl Sender {
     pub(super) fn new(session: SessionId) -> Self {
-        Self { session, pacing: Pacing::On, turns: BTreeSet::new(), has_memory_turn: false }
+        Self {
+            session,
+            pacing: Pacing::On,
+            turns: BTreeSet::new(),
+            has_memory_turn: false,
+            replaced: None,
+        }
     }
 }
 
@@ -142,7 +151,7 @@ impl Store {
         if demand.queue.is_some_and(|queue| self.is_full_for(sender, queue)) {
             cause = Some(Cause::QueueSize);
         } else if is_pool_full {
-            let ceiling = self.memory_ceiling(sender, demand);
+            let ceiling = self.memory_ceiling(sender, total, demand);
             if in_use > ceiling {
                 cause = Some(Cause::Memory(Reverse((ceiling + 1).saturating_sub(total))));
             }
@@ -175,11 +184,18 @@ impl Store {
     }
 
     /// Returns the memory use up to which a demand is accepted. See the table above.
-    fn memory_ceiling(&self, sender: &Sender, demand: Demand<'_>) -> usize {
+    fn memory_ceiling(&self, sender: &Sender, total: usize, demand: Demand<'_>) -> usize {
         let limits = &self.limits;
         let len = demand.queue.map_or(0, Queue::bytes);
         if len + demand.bytes <= limits.share() {
             return limits.max_len;
+        }
+        match sender.replaced {
+            Some(Replaced { is_backlog: true, .. }) if total == 0 => return limits.max_len,
+            // A queue can refill its share at any time. If that could move on without a bound, a worker
+            // that rejects every job would fill the shares of all other queues.
+            Some(_) => return limits.pool_for_consumers(),
+            None => {}
         }
         let is_worker =
             demand.queue.is_some_and(|queue| self.allowances.may_exceed(sender.session, queue.id));
