@@ -1,7 +1,8 @@
 //! Rewrites the two kinds of frames from RabbitMQ with which lapin 4.13 loses messages.
 //!
-//! * It closes the connection at a property that is not UTF-8, such as a binary `correlation-id`. Each
-//!   reconnect then uses up a delivery of every prefetched message, until a quorum queue deletes them.
+//! * It closes the connection at a routing key, header name or property that is not UTF-8, such as a
+//!   binary `correlation-id`. Each reconnect then uses up a delivery of every prefetched message, until
+//!   a quorum queue deletes them.
 //! * It drops a delivery that precedes its consumer's `consume-ok`, as those of a stream can.
 //!
 //! Anything else passes unchanged, including malformed frames, which lapin reports.
@@ -11,6 +12,7 @@ use core::{mem, str};
 use bytes::{BufMut, BytesMut};
 use tracing::warn;
 
+use super::short_strings;
 use super::step::ConsumerNumber;
 
 // AMQP 0-9-1, 4.2.3: a frame has a type, a channel, the length of its payload, that payload, and an end.
@@ -24,34 +26,6 @@ const MAX_PAYLOAD_LEN: usize = 16 << 20;
 // The class and method ids of `basic.consume-ok` and `basic.deliver`. The consumer's tag follows them.
 const CONSUME_OK: [u8; 4] = [0, 60, 0, 21];
 const DELIVER: [u8; 4] = [0, 60, 0, 60];
-
-#[derive(Clone, Copy)]
-enum Property {
-    Text,
-    Table,
-    Fixed(usize),
-}
-
-/// The properties of a message, from `content-type` to `cluster-id`.
-const PROPERTIES: [Property; 14] = {
-    use Property::{Fixed, Table, Text};
-    [
-        Text,
-        Text,
-        Table,
-        Fixed(1),
-        Fixed(1),
-        Text,
-        Text,
-        Text,
-        Text,
-        Fixed(8),
-        Text,
-        Text,
-        Text,
-        Text,
-    ]
-};
 
 /// Repairs the bytes of one connection, in reads of any size.
 #[derive(Default)]
@@ -92,10 +66,11 @@ impl Repairer {
                 return;
             }
             let mut frame = mem::take(&mut self.held);
+            self.repair_text(kind, &mut frame);
             if kind == METHOD {
                 self.pass_method(&frame, output);
             } else {
-                self.pass_properties(&mut frame, output);
+                output.put_slice(&frame);
             }
             frame.clear();
             self.held = frame;
@@ -120,14 +95,21 @@ impl Repairer {
         output.put_slice(frame);
     }
 
-    fn pass_properties(&mut self, frame: &mut [u8], output: &mut BytesMut) {
-        if repair_properties(frame) == Some(true) && !self.has_warned {
+    /// Makes the text of a delivery valid UTF-8.
+    fn repair_text(&mut self, kind: u8, frame: &mut [u8]) {
+        let Some([payload @ .., _end]) = frame.get_mut(HEAD_LEN..) else { return };
+        let is_repaired = match (kind, payload.split_first_chunk_mut()) {
+            (CONTENT_HEADER, _) => short_strings::repair_content_header(payload),
+            (_, Some((&mut DELIVER, arguments))) => short_strings::repair_deliver(arguments),
+            _ => None,
+        };
+        if is_repaired == Some(true) && !self.has_warned {
             self.has_warned = true;
             warn!(
-                "a property such as correlation-id is not UTF-8; its non-ASCII bytes are delivered as ?"
+                "a routing key, a header name or a property such as correlation-id is not UTF-8; \
+                 its non-ASCII bytes are delivered as ?"
             );
         }
-        output.put_slice(frame);
     }
 }
 
@@ -163,35 +145,6 @@ fn put_consume_ok(deliver: &[u8], output: &mut BytesMut) {
     output.put_uint(tag.len() as u64, 1);
     output.put_slice(tag);
     output.put_u8(FRAME_END);
-}
-
-/// Replaces the non-ASCII bytes of each property that is not UTF-8, which keeps every length. Returns
-/// whether there was one, or `None` if the frame is malformed.
-fn repair_properties(frame: &mut [u8]) -> Option<bool> {
-    let (_end, frame) = frame.split_last_mut()?;
-    // The class, the weight and the length of the body precede the flags.
-    let (flags, mut rest) = frame.get_mut(HEAD_LEN + 12..)?.split_first_chunk_mut()?;
-    let flags = u16::from_be_bytes(*flags);
-    let mut is_repaired = false;
-    for (index, property) in PROPERTIES.into_iter().enumerate() {
-        if flags & (0x8000 >> index) == 0 {
-            continue;
-        }
-        let (prefix, len) = match property {
-            Property::Text => (1, usize::from(*rest.first()?)),
-            Property::Table => (4, u32::from_be_bytes(*rest.first_chunk()?) as usize),
-            Property::Fixed(len) => (0, len),
-        };
-        let (value, later) = rest.get_mut(prefix..)?.split_at_mut_checked(len)?;
-        if matches!(property, Property::Text) && str::from_utf8(value).is_err() {
-            for byte in value.iter_mut().filter(|byte| !byte.is_ascii()) {
-                *byte = b'?';
-            }
-            is_repaired = true;
-        }
-        rest = later;
-    }
-    Some(is_repaired)
 }
 
 #[cfg(test)]
@@ -243,6 +196,18 @@ mod tests {
         assert_repaired(
             &[properties(b"a\x9a\xf1"), body.clone(), valid.clone(), frame(8, b"")],
             &[properties(b"a??"), body, valid, frame(8, b"")],
+        );
+    }
+
+    #[test]
+    fn routing_key_changes_only_in_a_delivery() {
+        let with_key = |id: [u8; 4], key: &[u8]| {
+            frame(METHOD, &[&id[..], b"\x01x", &[0xff; 9], b"\0\x02", key].concat())
+        };
+        let other = with_key([0, 60, 0, 80], b"k\xf6");
+        assert_repaired(
+            &[with_key(DELIVER, b"k\xf6"), other.clone()],
+            &[with_key(DELIVER, b"k?"), other],
         );
     }
 
