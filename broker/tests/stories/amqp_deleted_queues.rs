@@ -10,8 +10,8 @@ use crate::ended_subscriptions::{
 };
 use crate::support::{Wire, header};
 
-/// The smallest number of messages that a session keeps at UNSUBSCRIBE.
-pub(crate) const MANY: usize = 6001;
+/// A backlog that is far larger than the default prefetch.
+pub(crate) const MANY: usize = 10_000;
 
 /// Ends a session, and fails if RabbitMQ has closed its channel, as it does after a repeated settlement.
 async fn disconnect(mut wire: Wire) {
@@ -21,14 +21,14 @@ async fn disconnect(mut wire: Wire) {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn session_recovers_when_its_older_messages_are_settled() {
+async fn late_settlement_spares_the_subscription_that_reuses_the_id() {
     let broker = start().await;
     let mut wire = connected(&broker).await;
     let older = receive_many(&mut wire, 1, 2).await;
     let kept = receive_many(&mut wire, 0, MANY).await;
     wire.request(UNSUBSCRIBE).await;
     wire.request(&settle("ACK", &older[0], "")).await;
-    assert_eq!(unacknowledged(&broker).await, MANY as u64 + 1);
+    assert_eq!(unacknowledged(&broker).await, 1);
 
     // This subscription has the same id, and must not be freed with the ended one.
     receive_many(&mut wire, 0, 3).await;
@@ -41,7 +41,7 @@ async fn session_recovers_when_its_older_messages_are_settled() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn unacknowledged_jobs_survive_the_clearing() {
+async fn unacknowledged_jobs_survive_the_end_of_a_topic_subscription() {
     for kind in ["classic", "quorum"] {
         let broker = start().await;
         let mut wire = connected(&broker).await;
@@ -52,7 +52,6 @@ async fn unacknowledged_jobs_survive_the_clearing() {
             &format!("x-queue-type:{kind}\nprefetch-count:100\n"),
         ))
         .await;
-        // The second job is among the topic's messages, so only some of those can be cleared.
         let mut received = Vec::new();
         for (number, to) in
             ["/queue/a", "/topic/0", "/queue/a", "/topic/0", "/queue/a"].iter().enumerate()
@@ -63,7 +62,7 @@ async fn unacknowledged_jobs_survive_the_clearing() {
         wire.request(UNSUBSCRIBE).await;
         wire.request(&settle("ACK", &received[0], "")).await;
         wire.request(&settle("NACK", &kept[0], "")).await;
-        assert_eq!(unacknowledged(&broker).await, MANY as u64 + 3, "{kind}");
+        assert_eq!(unacknowledged(&broker).await, 2, "{kind}");
         disconnect(wire).await;
 
         let mut next = broker.client().await;
@@ -76,7 +75,7 @@ async fn unacknowledged_jobs_survive_the_clearing() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn transaction_that_holds_cleared_messages_commits_and_aborts() {
+async fn transaction_that_holds_messages_of_a_deleted_queue_commits_and_aborts() {
     for (end, first) in [("COMMIT", "inside"), ("ABORT", "after")] {
         let broker = start().await;
         let mut wire = connected(&broker).await;
@@ -96,10 +95,9 @@ async fn transaction_that_holds_cleared_messages_commits_and_aborts() {
     }
 }
 
-/// Follows the manual's advice for a session with many messages.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn session_that_acknowledges_oldest_first_loses_no_send() {
+async fn session_that_acknowledges_newest_first_loses_no_send() {
     let broker = start().await;
     let mut wire = connected(&broker).await;
     let ack = |message: &str| format!("ACK\nid:{}\n\n\0", header(message, "ack").unwrap());
@@ -112,7 +110,7 @@ async fn session_that_acknowledges_oldest_first_loses_no_send() {
         messages.push(wire.receive().await);
     }
     wire.request(UNSUBSCRIBE).await;
-    for message in &messages {
+    for message in messages.iter().rev() {
         wire.send(&ack(message)).await;
     }
     // The five remaining subscriptions now get their backlog.
@@ -130,41 +128,34 @@ async fn session_that_acknowledges_oldest_first_loses_no_send() {
     receiver.disconnect().await;
 }
 
-/// Pins a fault of RabbitMQ, and the manual's advice to settle before subscribing again.
+/// On one channel, RabbitMQ would apply the settlement to the new queue's message.
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn late_settlement_reaches_a_new_queue_with_the_same_name() {
-    const NAMED: &str = "x-queue-name:own\n";
-    for (command, is_late, redelivered) in [
-        ("ACK", true, "false"),
-        ("ACK", false, "true"),
-        ("NACK", true, "true"),
-        ("NACK", false, "false"),
-    ] {
-        let broker = start().await;
-        let mut wire = connected(&broker).await;
-        let old = receive_one(&mut wire, "/topic/a", NAMED).await;
-        wire.request(UNSUBSCRIBE).await;
-        if !is_late {
-            wire.request(&settle(command, &old, "")).await;
+async fn late_settlement_spares_a_new_queue_with_the_same_name() {
+    const DURABLE: &str = "x-queue-name:shared\ndurable:true\nauto-delete:false\n";
+    for (headers, leaving) in [("x-queue-name:own\n", ""), (DURABLE, "durable:true\n")] {
+        for (command, redelivered) in [("ACK", "true"), ("NACK", "false")] {
+            let broker = start().await;
+            let mut wire = connected(&broker).await;
+            let old = receive_one(&mut wire, "/topic/a", headers).await;
+            let unsubscribe = format!("UNSUBSCRIBE\nid:0\n{leaving}receipt:r\n\n\0");
+            wire.request(&unsubscribe).await;
+            let new = receive_one(&mut wire, "/topic/a", headers).await;
+            let mut received = wire.request(&settle(command, &old, "")).await;
+            if command == "ACK" {
+                // This requeues the new message, unless the ACK has consumed it.
+                received.extend(wire.request(&settle("NACK", &new, "")).await);
+            } else {
+                // A duplicate would precede this message.
+                wire.send("SEND\ndestination:/topic/a\n\n\0").await;
+            }
+            if received.is_empty() {
+                received.push(wire.receive().await);
+            }
+            let found = header(&received[0], "redelivered");
+            assert_eq!(found, Some(redelivered), "{command} {headers:?}");
+            wire.request(&unsubscribe).await;
+            disconnect(wire).await;
         }
-        let new = receive_one(&mut wire, "/topic/a", NAMED).await;
-        let mut received = Vec::new();
-        if is_late {
-            received.extend(wire.request(&settle(command, &old, "")).await);
-        }
-        if command == "ACK" {
-            // This requeues the new message, unless the ACK has consumed it.
-            received.extend(wire.request(&settle("NACK", &new, "")).await);
-        }
-        // A redelivery would precede this message.
-        wire.send("SEND\ndestination:/topic/a\n\n\0").await;
-        received.push(wire.receive().await);
-        assert_eq!(
-            header(&received[0], "redelivered"),
-            Some(redelivered),
-            "{command}, late: {is_late}"
-        );
-        disconnect(wire).await;
     }
 }

@@ -174,18 +174,14 @@ pub(crate) async fn receive_many(wire: &mut Wire, id: u32, count: usize) -> Vec<
 }
 
 #[tokio::test]
-async fn messages_after_older_ones_are_kept_on_rabbitmq_if_the_session_has_more_than_6000() {
-    let is_in_memory = std::env::var_os("STOMP_BROKER_AMQP").is_none();
-    for (own, others, left_on_rabbitmq) in
-        [(1, 5999, 5999), (1, 6000, 6001), (6000, 0, 0), (6001, 0, 0), (6000, 1, 6001)]
-    {
+async fn messages_are_freed_however_many_the_session_holds() {
+    for (own, others) in [(1, 10_000), (10_000, 0), (10_000, 1)] {
         let broker = start().await;
         let mut wire = connect(&broker).await;
         receive_many(&mut wire, 1, others).await;
         let messages = receive_many(&mut wire, 0, own).await;
         wire.request(UNSUBSCRIBE).await;
-        let left = if is_in_memory { others } else { left_on_rabbitmq };
-        assert_eq!(unacknowledged(&broker).await, left as u64, "{own} beside {others}");
+        assert_eq!(unacknowledged(&broker).await, others as u64, "{own} beside {others}");
         wire.request(&settle("ACK", messages.last().unwrap(), "")).await;
         assert_eq!(unacknowledged(&broker).await, others as u64, "{own} beside {others}");
         wire.request("DISCONNECT\nreceipt:r\n\n\0").await;
@@ -200,7 +196,7 @@ async fn send_after_unsubscribe_with_60000_messages_is_not_lost() {
         let mut wire = connect(&broker).await;
         let messages = receive_many(&mut wire, 0, 60_000).await;
         wire.send("BEGIN\ntransaction:t\n\n\0").await;
-        // The transaction holds the older half, which makes each ACK of a newer message slow in RabbitMQ.
+        // The transaction holds the older half, so RabbitMQ would be slow to free the newer ones one by one.
         wire.request(&settle("ACK", &messages[30_000], "transaction:t\n")).await;
         wire.request(UNSUBSCRIBE).await;
         if commits {

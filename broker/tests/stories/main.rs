@@ -13,6 +13,7 @@ extern crate alloc;
 mod access_options;
 mod admin;
 mod amqp;
+mod amqp_channels;
 mod amqp_connection;
 mod amqp_deleted_queues;
 mod amqp_frame_max;
@@ -33,6 +34,7 @@ mod amqp_promises;
 mod amqp_refused_subscribe;
 #[cfg(unix)]
 mod amqp_restart;
+mod amqp_results;
 mod amqp_stalls;
 mod amqp_stored;
 mod amqp_streams;

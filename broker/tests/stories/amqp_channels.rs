@@ -1,0 +1,174 @@
+//! The AMQP channels of a session: which subscription gets one, when it is reused, and RabbitMQ's limits.
+
+#![cfg(unix)]
+
+use stomp_broker::Config;
+use stomp_broker::backend::{Amqp, HostHeader};
+
+use crate::admin::connections;
+use crate::amqp::{rabbitmqctl, start, uri};
+use crate::amqp_promises::{connected, declare, receive_acks, send_jobs, subscribe_frame, text};
+use crate::amqp_refused_subscribe::{RESUME, STALL};
+use crate::amqp_stalls::{next_jobs, quorum_worker};
+use crate::ended_subscriptions::{UNSUBSCRIBE, receive_one, settle, subscribe};
+use crate::support::{TestBroker, Wire, delete_queues, header, start_with_backend, within};
+
+const DISCONNECT: &str = "DISCONNECT\nreceipt:r\n\n\0";
+/// Only the test's session logs in as this user, whom `tests/interop` creates.
+const USER: &str = "app";
+
+async fn start_with_channel_max(channel_max: u16) -> TestBroker {
+    within(delete_queues(&uri())).await;
+    let amqp = Amqp::new(&format!("{}?channel_max={channel_max}", uri())).unwrap();
+    let amqp = amqp.allow_anonymous(true).host_header(HostHeader::Ignored);
+    start_with_backend(Config::default(), amqp).await
+}
+
+async fn log_in(broker: &TestBroker) -> Wire {
+    let mut wire = broker.wire().await;
+    wire.send(&format!("CONNECT\naccept-version:1.2\nlogin:{USER}\npasscode:app-secret\n\n\0"))
+        .await;
+    let connected = wire.receive().await;
+    assert!(connected.starts_with("CONNECTED\n"), "{connected}");
+    wire
+}
+
+/// Checks how many channels RabbitMQ has for the connection of [`USER`].
+async fn assert_channels(count: usize) {
+    let all = "rabbit_networking:connection_info_all([user, channels])";
+    let own = format!(r#"[N || [{{user, <<"{USER}">>}}, {{channels, N}}] <- {all}]"#);
+    rabbitmqctl(&format!("eval '[{count}] = {own}.'")).await;
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn channel_is_reused_after_its_last_ack_and_closed_with_its_private_queue() {
+    let broker = start().await;
+    let mut wire = log_in(&broker).await;
+    wire.request("SUBSCRIBE\nid:auto\ndestination:/queue/b\nreceipt:r\n\n\0").await;
+    let first = receive_one(&mut wire, "/queue/a", "").await;
+    wire.request(UNSUBSCRIBE).await;
+    let second = receive_one(&mut wire, "/queue/c", "").await;
+    wire.request(UNSUBSCRIBE).await;
+    assert_channels(3).await;
+
+    for message in [first, second] {
+        wire.request(&settle("ACK", &message, "")).await;
+    }
+    wire.request(&subscribe(1, "/queue/a", "")).await;
+    receive_one(&mut wire, "/topic/a", "").await;
+    assert_channels(3).await;
+    wire.request(UNSUBSCRIBE).await;
+    assert_channels(2).await;
+    wire.request(DISCONNECT).await;
+}
+
+/// Opens `count` subscriptions to a topic, and commits an ACK for each together with two SENDs.
+async fn subscribe_and_commit(wire: &mut Wire, count: u32) {
+    for id in 0..count {
+        wire.request(&subscribe(id, "/topic/a", "")).await;
+    }
+    wire.send("SEND\ndestination:/topic/a\n\n\0").await;
+    let acks = receive_acks(wire, count as usize).await.concat();
+    let sends = "SEND\ndestination:/topic/b\n\n\0".repeat(2);
+    let transaction = format!("BEGIN\n\n\0{acks}{sends}COMMIT\nreceipt:r\n\n\0");
+    wire.request(&transaction.replace("\n\n", "\ntransaction:t\n\n")).await;
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn subscriptions_beyond_channel_max_share_the_main_channel() {
+    for channel_max in [2, 3, 8] {
+        let broker = start_with_channel_max(channel_max).await;
+        let mut wire = log_in(&broker).await;
+        // These take no channel from the others.
+        for id in ["first", "second"] {
+            wire.request(&format!("SUBSCRIBE\nid:{id}\ndestination:/queue/b\nreceipt:r\n\n\0"))
+                .await;
+        }
+        for _ in 0..2 {
+            subscribe_and_commit(&mut wire, 10).await;
+            assert_channels(channel_max.into()).await;
+            for id in 0..10 {
+                wire.request(&format!("UNSUBSCRIBE\nid:{id}\nreceipt:r\n\n\0")).await;
+            }
+        }
+        wire.request(DISCONNECT).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn limit_for_a_user_or_a_node_is_named_and_channel_max_avoids_it() {
+    let on_node = "application:set_env(rabbit, channel_max_per_node";
+    let others = "length(rabbit_channel:list_local())";
+    for (set, clear) in [
+        (
+            format!(r#"set_user_limits {USER} '{{"max-channels": 4}}'"#),
+            format!("clear_user_limits {USER} all"),
+        ),
+        (format!("eval '{on_node}, {others} + 4).'"), format!("eval '{on_node}, infinity).'")),
+    ] {
+        let (unlimited, limited) = (start().await, start_with_channel_max(2).await);
+        send_jobs(&unlimited, "/queue/a", 1).await;
+        rabbitmqctl(&set).await;
+        // The limit must be cleared even if a session fails.
+        let sessions = tokio::spawn(async move {
+            let mut wire = log_in(&limited).await;
+            subscribe_and_commit(&mut wire, 10).await;
+            wire.request(DISCONNECT).await;
+
+            let mut wire = log_in(&unlimited).await;
+            wire.send(&subscribe_frame(0, "/queue/a", None)).await;
+            wire.receive().await;
+            let more: String = (1..50).map(|id| subscribe_frame(id, "/queue/b", None)).collect();
+            (wire.refused(&more).await, unlimited)
+        });
+        let result = sessions.await;
+        rabbitmqctl(&clear).await;
+        let (error, broker) = result.unwrap();
+        assert_eq!(header(&error, "message"), Some("not_allowed"), "{error}");
+        assert!(error.contains("set channel_max"), "{error}");
+        assert_eq!(next_jobs(&broker, 1).await, [0]);
+    }
+}
+
+/// Sends one more job to the queue `a`, and checks that no other comes before it.
+async fn assert_no_job_is_left(broker: &TestBroker) {
+    let send = "SEND\ndestination:/amq/queue/a\nn:999\nreceipt:r\n\n\0";
+    connected(broker).await.request(send).await;
+    assert_eq!(next_jobs(broker, 1).await, [999]);
+}
+
+/// Closing the channel at its last ACK would drop those that RabbitMQ delays for the queue.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn acks_after_unsubscribe_reach_a_slow_quorum_queue() {
+    let broker = start().await;
+    declare(&[("x-queue-type", text("quorum"))]).await;
+    let (mut worker, acks) = quorum_worker(&broker, 200, 200).await;
+    worker.request(UNSUBSCRIBE).await;
+    rabbitmqctl(STALL).await;
+    worker.send(&acks.concat()).await;
+    rabbitmqctl(RESUME).await;
+    assert_no_job_is_left(&broker).await;
+    worker.request(DISCONNECT).await;
+    assert_no_job_is_left(&broker).await;
+}
+
+/// The refusal closes the main channel, which does not hold the ACKs.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn acks_before_a_refused_send_reach_a_slow_quorum_queue() {
+    let broker = start().await;
+    declare(&[("x-queue-type", text("quorum"))]).await;
+    let (mut worker, acks) = quorum_worker(&broker, 200, 200).await;
+    rabbitmqctl(STALL).await;
+    worker.send(&format!("{}SEND\ndestination:/exchange/missing/k\n\n\0", acks.concat())).await;
+    let frames = worker.receive_to_end().await;
+    drop(worker);
+    rabbitmqctl(RESUME).await;
+    assert_eq!(header(&frames[0], "message"), Some("not_found"));
+    within(async { while !connections(&broker).await.is_empty() {} }).await;
+    assert_no_job_is_left(&broker).await;
+}
