@@ -82,6 +82,7 @@ fn dead_letter_for_several_queues_needs_memory_for_its_further_entries() {
             let reader = store.open(Arc::default());
             add_subscription(&mut store, reader, "/exchange/amq.fanout", &[("exclusive", "false")]);
         }
+        assert_eq!(fill(&mut store, worker, "/exchange/amq.fanout", JOB_LEN, 1), 1);
         assert_eq!(fill(&mut store, worker, "/amq/queue/jobs", JOB_LEN, 2), 2);
         use_memory(&mut store, level);
         let added = if expected.is_some() { 2 * ENTRY_LEN } else { 0 };
