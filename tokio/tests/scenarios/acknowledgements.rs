@@ -286,6 +286,7 @@ async fn dropped_messages_that_use_up_the_prefetch_are_logged_once() {
             for _ in 0..if mode == AckMode::Client { 3 } else { 2 } {
                 assert_eq!(warnings(), "");
                 drop(within_a_second(jobs.next()).await);
+                run_until_idle().await;
             }
             assert_eq!(warnings().matches("used up the prefetch").count(), expected);
             broker.cut();

@@ -166,7 +166,7 @@ async fn client_reads_the_whole_prefetch_in_each_session() {
     let _jobs = jobs.await.unwrap();
     for _ in 0..2 {
         sleep(secs(1)).await;
-        assert_eq!(client.stats().await.unwrap().frames_received, 2 + 200);
+        assert_eq!(broker.unacknowledged("/queue/jobs"), 200);
         broker.cut();
     }
 }

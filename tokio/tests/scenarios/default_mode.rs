@@ -277,21 +277,6 @@ async fn prefetch_that_is_too_small_for_the_window_of_artemis_is_logged_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn topic_is_read_ahead_unless_it_has_a_capacity() {
-    // Half of the default `max_parked_len` is 32 MiB.
-    for (capacity, expected) in [(None, 64 + 32), (Some(8), 8)] {
-        let broker = Broker::strict();
-        let client = broker.config().connect().await.unwrap();
-        let call = client.subscribe("/topic/a");
-        let _news = capacity.into_iter().fold(call, Subscribe::capacity).await.unwrap();
-        let body = bytes::Bytes::from(vec![b'x'; 1 << 20]);
-        (0..120).for_each(|_| broker.put("/topic/a", body.clone()));
-        run_until_idle().await;
-        assert_eq!(client.stats().await.unwrap().frames_received - 2, expected);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn silent_broker_is_replaced() {
     for config in [config(), config().profile(Profile::Spring)] {
         let (_client, mut peer, connection) = start_as(config, "heart-beat:10000,0\n").await;

@@ -330,6 +330,10 @@ async fn error_without_receipt_id_rejects_the_only_request_or_subscribe() {
             connection.frame().await;
         }
         connection.write("ERROR\nmessage:no\n\n\0").await;
+        // One of the messages may have been the cause, so only a second refusal counts.
+        let mut connection = peer.accept().await;
+        assert!(connection.frame().await.starts_with("SUBSCRIBE"));
+        connection.write("ERROR\nmessage:no\n\n\0").await;
     });
     assert_eq!((within_a_second(one).await, within_a_second(other).await), (UNKNOWN, UNKNOWN));
     assert_eq!(

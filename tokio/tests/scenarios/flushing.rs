@@ -90,7 +90,7 @@ async fn flush_reads_the_receipt_of_an_earlier_call_after_a_full_subscription() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn clone_of_a_subscriber_reports_the_losses_since_it_was_made() {
+async fn each_clone_reports_the_losses_since_it_was_made() {
     let (client, _peer, mut connection) = start(config()).await;
     let earlier = client.clone();
     let mut requests = connection.confirm_subscribe(client.subscribe("/a")).await;
@@ -106,24 +106,10 @@ async fn clone_of_a_subscriber_reports_the_losses_since_it_was_made() {
 
     assert_eq!(flush_twice(&worker).await, [LOST, Ok(())]);
     assert_eq!(flush_twice(&nested).await, [LOST, Ok(())]);
-    assert_eq!(earlier.flush().await, Ok(()));
+    assert_eq!(flush_twice(&earlier).await, [LOST, Ok(())]);
     // The subscriber has yet to report the loss, but its new clone does not inherit that.
     assert_eq!(client.clone().flush().await, Ok(()));
     assert_eq!(flush_twice(&client).await, [LOST, Ok(())]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn clone_inherits_the_losses_of_a_transaction_but_not_of_a_send() {
-    let (client, _peer, connection) = start(config()).await;
-    client.send("/a").no_receipt().await.unwrap();
-    let after_send = client.clone();
-    let transaction = client.begin().await.unwrap();
-    let after_begin = client.clone();
-    transaction.send("/a").body(vec![b'x'; 10_000]).await.unwrap();
-    drop(connection);
-    run_until_idle().await;
-    assert_eq!(client.flush().await, LOST);
-    assert_eq!([after_send.flush().await, after_begin.flush().await], [Ok(()), LOST]);
 }
 
 #[tokio::test(start_paused = true)]

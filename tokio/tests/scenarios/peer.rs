@@ -110,6 +110,11 @@ impl Connection {
         self.stream.write_all(bytes).await.unwrap();
     }
 
+    /// Writes as many bytes as the connection takes, and returns their number.
+    pub(crate) async fn write_some(&mut self, bytes: &[u8]) -> usize {
+        self.stream.write(bytes).await.unwrap()
+    }
+
     /// Ends the stream that the client reads.
     pub(crate) async fn close(&mut self) {
         self.stream.shutdown().await.unwrap();

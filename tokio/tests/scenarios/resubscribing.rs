@@ -150,11 +150,11 @@ async fn refused_subscriptions_share_about_fifteen_retries() {
 /// Artemis gives up on a message after 10 failed deliveries.
 #[tokio::test(start_paused = true)]
 async fn retries_on_artemis_end_fewer_than_ten_sessions() {
-    for (lock, has_ended) in [(1000, true), (200, false)] {
+    for locks in [[1000, 0], [200, 0], [1000, 1000]] {
         let (subscriptions, sessions) =
-            run_with_refusals(ARTEMIS, &[lock, 0], "ERROR\nmessage:no\n\n\0").await;
+            run_with_refusals(ARTEMIS, &locks, "ERROR\nmessage:no\n\n\0").await;
         let ended: Vec<_> = subscriptions.iter().map(|jobs| jobs.end_reason().is_some()).collect();
-        assert_eq!(ended, [has_ended, false]);
+        assert_eq!(ended, locks.map(|lock| lock == 1000));
         let lost = sessions - 1;
         assert!(lost < 10, "{lost} lost sessions");
     }

@@ -10,7 +10,10 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{ContentLength, Error, Resend, SendError};
 use tokio::time::{Instant, sleep};
 
-use crate::peer::{assert_pending, config, header, run_until_idle, secs, start, within_a_second};
+use crate::peer::{
+    RABBITMQ, assert_pending, config, header, run_until_idle, secs, start, start_as,
+    within_a_second,
+};
 
 const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false });
 
@@ -164,8 +167,8 @@ async fn flush_reports_a_loss_to_each_clone_that_may_be_affected() {
     drop(connection);
     run_until_idle().await;
     assert_eq!(client.clone().flush().await, Err(Error::ConnectionLost));
-    assert_eq!(bystander.flush().await, Ok(()));
-    for clone in [other, client] {
+    assert_eq!(client.clone().flush().await, Ok(()));
+    for clone in [other, bystander, client] {
         assert_eq!(
             [clone.flush().await, clone.flush().await],
             [Err(Error::ConnectionLost), Ok(())]
@@ -189,7 +192,7 @@ async fn message_expires_while_the_broker_is_not_reading() {
 #[tokio::test(start_paused = true)]
 async fn disconnect_waits_for_pending_receipts_within_its_timeout() {
     for (delay, result) in [(20, Ok(())), (55, Err(SendError::Unknown { received: true }))] {
-        let (client, _peer, mut connection) = start(config()).await;
+        let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
         let (receipt, start) = (client.send("/a").start().await, Instant::now());
         tokio::join!(client.disconnect(), async {
             connection.frame().await;

@@ -1,0 +1,105 @@
+//! While a slow reader pauses decoding, the client keeps reading the socket, up to one bound.
+
+use stomp_tokio::{Client, Overflow, Subscribe, Subscription, SubscriptionStatus};
+use tokio::time::timeout;
+
+use crate::peer::{Connection, Peer, config, run_until_idle, secs, start, within_a_second};
+
+const LIMIT: usize = 400_000;
+
+type Configure = fn(Subscribe<'_>) -> Subscribe<'_>;
+
+/// Subscribes to `count` topics that nobody reads, with half of `LIMIT` as their bound.
+async fn subscribe(
+    count: usize,
+    configure: Configure,
+) -> (Client, Peer, Connection, Vec<Subscription>) {
+    let (client, peer, mut connection) = start(config()).await;
+    let mut feeds = Vec::new();
+    for _ in 0..count {
+        let feed = configure(client.subscribe("/topic/a").max_parked_len(LIMIT));
+        feeds.push(connection.confirm_subscribe(feed).await);
+    }
+    (client, peer, connection, feeds)
+}
+
+fn message(id: usize, number: usize, body_len: usize) -> String {
+    format!(
+        "MESSAGE\nsubscription:{id}\nmessage-id:1\ndestination:/topic/a\n\n{number:body_len$}\0"
+    )
+}
+
+/// Sends to the subscriptions in turn until the client stops reading. Returns the number of whole
+/// messages, and the part of the last one that is left.
+async fn flood(connection: &mut Connection, count: usize, body_len: usize) -> (usize, Vec<u8>) {
+    for number in 0..100_000 {
+        let mut rest = message(number % count + 1, number, body_len).into_bytes();
+        while !rest.is_empty() {
+            let Ok(len) = timeout(secs(1), connection.write_some(&rest)).await else {
+                return (number, rest);
+            };
+            rest.drain(..len);
+        }
+    }
+    panic!("the client never stops reading");
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscriptions_share_one_bound_unless_the_application_has_chosen_to_stop() {
+    let cases: [(Configure, _); 3] = [
+        (|feed| feed, 140..220),
+        (|feed| feed.capacity(64), 0..1),
+        (|feed| feed.overflow(Overflow::StopReading), 0..1),
+    ];
+    for (configure, expected) in cases {
+        for count in [1, 10] {
+            let (_client, _peer, mut connection, _feeds) = subscribe(count, configure).await;
+            let (sent, _) = flood(&mut connection, count, 1000).await;
+            // The queues take 64 messages each, and the inbox and the connection up to 85.
+            let ahead = sent.saturating_sub(64 * count + 85);
+            assert!(expected.contains(&ahead), "{count} subscriptions: {ahead}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn call_can_decode_all_that_was_read_ahead() {
+    for body_len in [1, 1000] {
+        let (client, _peer, mut connection) = start(config()).await;
+        let feed = client.subscribe("/topic/a").max_parked_len(2 << 20);
+        let feed = connection.confirm_subscribe(feed).await;
+        let (_, rest) = flood(&mut connection, 1, body_len).await;
+        let (result, _) = tokio::join!(within_a_second(client.send("/a")), async {
+            connection.write_bytes(&rest).await;
+            connection.confirm().await
+        });
+        assert_eq!((result, feed.end_reason()), (Ok(()), None), "{body_len}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn end_of_the_connection_is_noticed_at_once_and_loses_nothing() {
+    let (_client, mut peer, mut connection, mut feeds) = subscribe(1, |feed| feed).await;
+    for number in 0..250 {
+        connection.write(&message(1, number, 1000)).await;
+    }
+    drop(connection);
+    let _connection = within_a_second(peer.accept()).await;
+    for number in 0..250 {
+        let body = within_a_second(feeds[0].recv()).await.unwrap().body().clone();
+        assert_eq!(body, format!("{number:1000}"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_subscriptions_share_what_is_parked_for_a_waiting_reader() {
+    let (client, _peer, mut connection, feeds) = subscribe(9, |feed| feed).await;
+    let mut other = connection.confirm_subscribe(client.subscribe("/topic/b")).await;
+    tokio::spawn(async move { other.recv().await });
+    run_until_idle().await;
+    let before = client.stats().await.unwrap().frames_received;
+    flood(&mut connection, 9, 1000).await;
+    let parked = client.stats().await.unwrap().frames_received - before - 9 * 64;
+    assert!((140..200).contains(&parked), "{parked}");
+    assert!(feeds.iter().all(|feed| feed.status() == SubscriptionStatus::Active));
+}
