@@ -6,6 +6,7 @@ use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
+use async_stomp::client::ClientTransport;
 use async_stomp::{FromServer, Message, ToServer};
 use futures_util::{FutureExt, SinkExt, StreamExt, stream};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -47,14 +48,17 @@ pub(crate) enum Style {
     Unbatched,
     /// async-stomp runs in a task of its own, which gives each caller a result.
     Results,
+    /// The loop runs in a spawned task instead of in `main`.
+    Spawned,
 }
 
 pub(crate) type Job = (&'static str, Loop, Style);
 
 const NEXT: Job = ("next", Loop::Next(Bodies::Fixed(BODY.len())), Style::Usual);
 
-pub(crate) const JOBS: [Job; 22] = [
+pub(crate) const JOBS: [Job; 23] = [
     NEXT,
+    ("next-spawned", Loop::Next(Bodies::Fixed(BODY.len())), Style::Spawned),
     ("next-1kB", Loop::Next(Bodies::Fixed(1000)), Style::Usual),
     ("next-30kB", Loop::Next(Bodies::Fixed(30_000)), Style::Usual),
     ("next-100kB", Loop::Next(Bodies::Fixed(100_000)), Style::Usual),
@@ -152,37 +156,58 @@ impl Client {
     ) -> Connection {
         match (self, style) {
             (Self::OurDriver, _) => crate::driver::run(address, kind, count).await,
+            (Self::Ours, Style::Spawned) => {
+                let client = connect_ours(address).await;
+                Box::new(tokio::spawn(receive(client, kind, count)).await.unwrap())
+            }
+            (Self::AsyncStomp, Style::Spawned) => {
+                let client = connect_async_stomp(address).await;
+                Box::new(tokio::spawn(async_stomp(client, kind, style, count)).await.unwrap())
+            }
             (Self::Ours, _) => ours(address, kind, count).await,
             (Self::AsyncStomp, Style::Results) => async_stomp_with_results(address, count).await,
-            (Self::AsyncStomp, _) => async_stomp(address, kind, style, count).await,
+            (Self::AsyncStomp, _) => {
+                Box::new(async_stomp(connect_async_stomp(address).await, kind, style, count).await)
+            }
             (Self::Iridium, _) => iridium(address, kind, count).await,
         }
     }
 }
 
+async fn connect_ours(address: &str) -> stomp_tokio::Client {
+    stomp_tokio::Client::connect(&format!("stomp://{LOGIN}:{LOGIN}@{address}/%2F")).await.unwrap()
+}
+
+async fn receive(
+    client: stomp_tokio::Client,
+    kind: Loop,
+    count: usize,
+) -> stomp_tokio::Subscription {
+    let request = client.subscribe(QUEUE);
+    let request = match kind {
+        Loop::Queue(_, prefetch) => request.prefetch(prefetch),
+        Loop::Ack => {
+            request.ack_mode(stomp_tokio::AckMode::ClientIndividual).prefetch(WINDOW as u16)
+        }
+        _ => request.ack_mode(stomp_tokio::AckMode::Auto),
+    };
+    let mut messages = request.await.unwrap();
+    for number in 0..count {
+        let message = messages.recv().await.unwrap();
+        assert_eq!(message.body().len(), kind.body(number).len());
+        if !matches!(kind, Loop::Next(_)) {
+            message.ack().await.unwrap();
+        }
+    }
+    messages
+}
+
 async fn ours(address: &str, kind: Loop, count: usize) -> Connection {
-    let url = format!("stomp://{LOGIN}:{LOGIN}@{address}/%2F");
-    let client = stomp_tokio::Client::connect(&url).await.unwrap();
+    let client = connect_ours(address).await;
     let send = || client.send(QUEUE).body(BODY.to_vec());
     match kind {
         Loop::Next(_) | Loop::Queue(..) | Loop::Ack => {
-            let request = client.subscribe(QUEUE);
-            let request = match kind {
-                Loop::Queue(_, prefetch) => request.prefetch(prefetch),
-                Loop::Ack => {
-                    request.ack_mode(stomp_tokio::AckMode::ClientIndividual).prefetch(WINDOW as u16)
-                }
-                _ => request.ack_mode(stomp_tokio::AckMode::Auto),
-            };
-            let mut messages = request.await.unwrap();
-            for number in 0..count {
-                let message = messages.recv().await.unwrap();
-                assert_eq!(message.body().len(), kind.body(number).len());
-                if !matches!(kind, Loop::Next(_)) {
-                    message.ack().await.unwrap();
-                }
-            }
-            return Box::new((client, messages));
+            return Box::new(receive(client, kind, count).await);
         }
         Loop::Worker(concurrency) => {
             let (handled, done) = (Cell::new(0), Notify::new());
@@ -273,8 +298,12 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
     Box::new(client)
 }
 
-async fn async_stomp(address: &str, kind: Loop, style: Style, count: usize) -> Connection {
-    let mut client = connect_async_stomp(address).await;
+async fn async_stomp(
+    mut client: ClientTransport,
+    kind: Loop,
+    style: Style,
+    count: usize,
+) -> ClientTransport {
     match kind {
         Loop::Queue(..) | Loop::Worker(_) => {
             unreachable!("only stomp-tokio's `Client` has this mode")
@@ -334,7 +363,7 @@ async fn async_stomp(address: &str, kind: Loop, style: Style, count: usize) -> C
         }
     }
     client.flush().await.unwrap();
-    Box::new(client)
+    client
 }
 
 /// Does what `stomp_tokio::Client` does for a confirmed send: concurrent callers pass their
@@ -376,7 +405,7 @@ async fn async_stomp_with_results(address: &str, count: usize) -> Connection {
     Box::new(calls)
 }
 
-async fn connect_async_stomp(address: &str) -> async_stomp::client::ClientTransport {
+async fn connect_async_stomp(address: &str) -> ClientTransport {
     let connector = async_stomp::client::Connector::builder().server(address).virtualhost("/");
     connector.login(LOGIN.to_owned()).passcode(LOGIN.to_owned()).connect().await.unwrap()
 }

@@ -30,6 +30,7 @@ A job is named RUNTIME/LOOP/CLIENT:
   RUNTIME     current-thread, multi-thread
   LOOP        next, ack, ack-unbatched, no-receipt, no-receipt-unbatched, confirmed,
               confirmed-results, start, one-by-one: with bodies of 100 bytes
+              next-spawned: next in a spawned task instead of in main
               next-1kB, next-30kB, next-100kB, next-1MB: with larger bodies
               next-mix: with log-uniform sizes from 100 bytes to 1 MB
               queue-1, queue-8, queue-1000, queue-1-100kB, queue-1000-100kB: recv and
