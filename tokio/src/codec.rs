@@ -31,7 +31,6 @@
 //! # }
 //! ```
 
-use core::fmt;
 use std::io;
 
 use bytes::BytesMut;
@@ -210,65 +209,27 @@ impl Encoder<Item> for Codec {
 ///
 /// Close the connection after a failed read or an I/O error. After a rejected outgoing frame it
 /// remains usable, because no part of the frame was written.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CodecError {
     /// The underlying stream failed.
-    Io(io::Error),
+    #[error(transparent)]
+    Io(#[from] io::Error),
     /// An incoming frame was malformed, exceeded a limit, or was cut off by the end of the stream.
-    Decode(DecodeError),
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
     /// An outgoing frame cannot be represented in the negotiated STOMP version.
-    Encode(EncodeError),
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
     /// A frame that is not part of the handshake was read or written before the version was known.
+    #[error(
+        "unexpected {0} frame before the STOMP version is known: \
+         complete the handshake first, or call Codec::set_version"
+    )]
     NotNegotiated(Command),
     /// The `version` header of CONNECTED has this value instead of 1.0, 1.1 or 1.2.
+    #[error("CONNECTED has version {0:?}: expected 1.0, 1.1 or 1.2")]
     UnsupportedVersion(String),
-}
-
-impl fmt::Display for CodecError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(error) => error.fmt(f),
-            Self::Decode(error) => error.fmt(f),
-            Self::Encode(error) => error.fmt(f),
-            Self::NotNegotiated(command) => write!(
-                f,
-                "unexpected {command} frame before the STOMP version is known: \
-                 complete the handshake first, or call Codec::set_version"
-            ),
-            Self::UnsupportedVersion(version) => {
-                write!(f, "CONNECTED has version {version:?}: expected 1.0, 1.1 or 1.2")
-            }
-        }
-    }
-}
-
-impl core::error::Error for CodecError {
-    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
-        // `Display` already shows the wrapped error.
-        match self {
-            Self::Io(error) => error.source(),
-            _ => None,
-        }
-    }
-}
-
-impl From<io::Error> for CodecError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
-
-impl From<DecodeError> for CodecError {
-    fn from(error: DecodeError) -> Self {
-        Self::Decode(error)
-    }
-}
-
-impl From<EncodeError> for CodecError {
-    fn from(error: EncodeError) -> Self {
-        Self::Encode(error)
-    }
 }
 
 impl From<CodecError> for io::Error {

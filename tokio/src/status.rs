@@ -45,8 +45,7 @@ impl fmt::Display for SubscriptionStatus {
             Self::Active => f.write_str("active"),
             Self::Resubscribing => f.write_str("resubscribing"),
             Self::Retrying { message, explanation } => {
-                f.write_str("retrying: ")?;
-                refusal(f, "subscription", message, explanation)
+                write!(f, "retrying: {}", refusal("subscription", message, explanation))
             }
             Self::Ended(reason) => write!(f, "ended: {reason}"),
         }

@@ -7,6 +7,7 @@
 use core::time::Duration;
 use std::io::{self, ErrorKind};
 
+use httparse::{Status, parse_chunk_size};
 use stomp_proto::Version;
 use stomp_proto::websocket::{Answer, offer, verify};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -143,28 +144,47 @@ fn check(response: &Response, request: &Request, config: &Config) -> io::Result<
     }
 }
 
-/// Returns the first line of a body, whose start is in `body`.
+/// Returns the first line of a body, whose start is in `input`.
 async fn first_line_of_body(
     socket: &mut Box<dyn AsyncSocket>,
     response: &Response,
-    mut body: Vec<u8>,
+    mut input: Vec<u8>,
 ) -> String {
-    let value = |name| response.headers().get(name)?.to_str().ok();
-    let len = value(header::CONTENT_LENGTH).and_then(|len| len.parse().ok());
-    let len = len.unwrap_or(usize::MAX).min(MAX_BODY_LEN);
-    // A chunked body starts with a line that has the size of the first chunk.
-    let skipped = usize::from(value(header::TRANSFER_ENCODING).is_some());
     let read = async {
-        while body.len() < len && body.split(|byte| *byte == b'\n').count() < skipped + 2 {
-            if !matches!(socket.read_buf(&mut body).await, Ok(1..)) {
+        while input.len() < MAX_BODY_LEN {
+            let (text, is_complete) = body_text(response, &input);
+            if is_complete || text.contains(&b'\n') {
+                break;
+            }
+            if !matches!(socket.read_buf(&mut input).await, Ok(1..)) {
                 break;
             }
         }
     };
     // The status decides the result, so the body may as well be incomplete.
     let _ = timeout(BODY_TIMEOUT, read).await;
-    body.truncate(len);
-    String::from_utf8_lossy(&body).lines().nth(skipped).unwrap_or_default().trim().to_owned()
+    input.truncate(MAX_BODY_LEN);
+    let (text, _) = body_text(response, &input);
+    String::from_utf8_lossy(text).lines().next().unwrap_or_default().trim().to_owned()
+}
+
+/// Returns what `input` has of a body or of its first chunk, and whether that is all of it.
+fn body_text<'a>(response: &Response, input: &'a [u8]) -> (&'a [u8], bool) {
+    let value = |name| response.headers().get(name)?.to_str().ok();
+    let (start, len) = if value(header::TRANSFER_ENCODING).is_some() {
+        match parse_chunk_size(input) {
+            Ok(Status::Complete((start, len))) => (start, usize::try_from(len).ok()),
+            Ok(Status::Partial) => return (&[], false),
+            Err(_) => return (&[], true),
+        }
+    } else {
+        (0, value(header::CONTENT_LENGTH).and_then(|len| len.parse().ok()))
+    };
+    let text = input.get(start..).unwrap_or_default();
+    match len.and_then(|len| text.get(..len)) {
+        Some(text) => (text, true),
+        None => (text, false),
+    }
 }
 
 fn refusal(status: StatusCode, server_text: String) -> io::Error {

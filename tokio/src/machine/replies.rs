@@ -1,8 +1,6 @@
 //! The requests that wait for a reply, and the replies that wait for a subscription.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::hash::{BuildHasher, RandomState};
-use std::time::Instant;
 
 use stomp_proto::{Frame, SharedStr, UsageError};
 use tokio::sync::oneshot;
@@ -36,9 +34,9 @@ pub(super) struct Replies {
 
 impl Replies {
     pub(super) fn new(queue: Option<String>) -> Self {
-        // The application can seed fastrand, and forked processes share the keys of `RandomState`,
-        // so hash the time too. Unlike tokio's clock, this one cannot be paused.
-        let prefix = format!("{:016x}-", RandomState::new().hash_one(Instant::now()));
+        // fastrand is only the fallback: the application can seed it, and forked processes share its state.
+        let random = getrandom::u64().unwrap_or_else(|_| fastrand::u64(..));
+        let prefix = format!("{random:016x}-");
         let queue = queue.unwrap_or_else(|| format!("/temp-queue/{prefix}replies"));
         Self { queue, prefix, waiting: BTreeMap::new() }
     }

@@ -296,21 +296,12 @@ impl<W, M> fmt::Debug for WebSocket<W, M> {
 
 /// A Close message with a code other than 1000.
 #[cfg(feature = "websocket")]
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("WebSocket was closed with {code} {reason:?}")]
 pub(crate) struct AbnormalClose {
     pub(crate) code: u16,
     pub(crate) reason: String,
 }
-
-#[cfg(feature = "websocket")]
-impl fmt::Display for AbnormalClose {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "WebSocket was closed with {} {:?}", self.code, self.reason)
-    }
-}
-
-#[cfg(feature = "websocket")]
-impl core::error::Error for AbnormalClose {}
 
 /// Converts the error of a WebSocket library, keeping the kind of an underlying I/O error.
 pub(crate) fn to_io(error: impl Into<BoxError>) -> io::Error {

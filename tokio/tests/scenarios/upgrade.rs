@@ -105,6 +105,8 @@ async fn server_text_of_a_refusal_is_its_first_line_or_its_target() {
         (403, "", [&long, ""], long.get(..1024)),
         (403, "Content-Length: 4\r\n", ["hu", "sh!"], Some("hush")),
         (403, "Transfer-Encoding: chunked\r\n", ["4\r\n", "hush\r\n0\r\n"], Some("hush")),
+        (403, "Transfer-Encoding: chunked\r\n", ["4;a", "=b\r\nhush"], Some("hush")),
+        (403, "Transfer-Encoding: chunked\r\n", ["no size\r\n", "hush\r\n"], None),
         (403, "Location: /hush\r\n", ["", ""], None),
         (302, "Location: /login?t=hush\r\n", ["moved\n", ""], Some("/login?t=hush")),
     ] {
