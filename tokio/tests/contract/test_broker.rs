@@ -91,17 +91,7 @@ fn strict_and_real_brokers_allow_many_transactions() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lenient_broker_accepts_bad_acks() {
-    for ack in BadAck::ALL {
-        let broker = Broker::new();
-        broker.put(QUEUE, "0");
-        broker.put(QUEUE, "1");
-        assert!(!ack.is_refused(broker.open(), QUEUE).await, "{ack:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn only_the_strict_broker_matches_wildcards() {
+async fn every_constructor_gives_a_broker_that_matches_wildcards() {
     for (pattern, topic, matches) in [
         ("a.*", "a.b", true),
         ("a.*", "a", false),
@@ -113,13 +103,13 @@ async fn only_the_strict_broker_matches_wildcards() {
         ("#.b.*", "b.b.b.c", true),
         ("#.b", "b.c", false),
     ] {
-        for (broker, expected) in [(Broker::strict(), matches), (Broker::new(), false)] {
+        for broker in [Broker::new(), Broker::default(), Broker::strict()] {
             let client = broker.config().connect().await.unwrap();
             let mut messages = client.subscribe(format!("/topic/{pattern}")).await.unwrap();
             broker.put(&format!("/topic/{topic}"), "0");
             assert_eq!(
                 ensure_no_message(&mut messages).await.is_err(),
-                expected,
+                matches,
                 "{pattern} {topic}"
             );
         }
