@@ -22,6 +22,7 @@ mod outages;
 mod peer;
 mod profiles;
 mod read_ahead;
+mod read_ahead_transports;
 mod recovery;
 mod relay;
 mod requests;

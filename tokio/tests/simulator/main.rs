@@ -11,6 +11,7 @@
 mod backlog;
 mod memory;
 mod network;
+mod slow_topics;
 mod user;
 
 use core::fmt::Debug;
