@@ -43,16 +43,17 @@ const SMALL_BODY_LEN: usize = 512;
 /// Selects what happens when the messages of a subscription arrive faster than they are taken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Overflow {
-    /// The client stops reading the connection until there is capacity, and keeps sending
-    /// heart-beats.
+    /// The client stops decoding until there is capacity, and keeps sending heart-beats. It
+    /// [reads ahead](crate::Subscribe::capacity) first, unless you have set this value or a capacity.
     ///
     /// While a call or a resubscription waits for the broker, or another subscription waits for a
-    /// message, it keeps reading and parks the excess, within
+    /// message, it keeps decoding and parks the excess, within
     /// [`max_parked_len`](crate::Subscribe::max_parked_len).
     ///
-    /// During the pause a frozen broker goes unnoticed, and without heart-beats so does a closed
-    /// connection. RabbitMQ [soon closes](crate::guide::brokers#a-slow-reader-loses-messages) a
-    /// connection that is not read. A [`prefetch`](crate::Subscribe::prefetch) avoids the pause.
+    /// During the pause a frozen broker goes unnoticed. Once reading has stopped, so does a closed
+    /// connection without heart-beats, and RabbitMQ
+    /// [soon closes](crate::guide::brokers#a-slow-reader-loses-messages) the connection. A
+    /// [`prefetch`](crate::Subscribe::prefetch) avoids the pause.
     #[default]
     StopReading,
     /// The client buffers all messages in memory, without a limit.
