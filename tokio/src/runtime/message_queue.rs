@@ -305,9 +305,11 @@ impl MessageQueue {
     pub(crate) fn read_ahead_len(&self) -> usize {
         let state = self.lock();
         let is_chosen = self.bounds.capacity.is_some() || self.pauses_indefinitely();
-        let (Some(newest), false) = (state.deliveries.back(), is_chosen) else { return 0 };
-        let free_len = (self.bounds.max_parked_len / 2).saturating_sub(state.parked_len);
-        free_len / newest.len() * newest.wire_len()
+        if is_chosen {
+            0
+        } else {
+            (self.bounds.max_parked_len / 2).saturating_sub(state.parked_len)
+        }
     }
 
     /// Returns whether reading pauses for this queue although a resubscribe or flush is pending.

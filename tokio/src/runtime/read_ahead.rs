@@ -7,6 +7,7 @@ use std::io;
 use bytes::BytesMut;
 use stomp_proto::Outbox;
 
+use super::message_queue::ReceivedMessage;
 use crate::transport::{Received, Transport};
 
 const CHUNK_LEN: usize = 16 << 10;
@@ -15,11 +16,36 @@ const MAX_READS: usize = 16;
 
 pub(super) struct ReadAhead<T> {
     pub(super) inner: T,
-    chunks: VecDeque<BytesMut>,
-    /// The capacity of the chunks together.
+    chunks: VecDeque<Chunk>,
+    /// The [`Chunk::parked_len`] of the chunks together.
     len: usize,
     /// The EOF or error that follows the chunks.
     end: Option<io::Result<Received>>,
+}
+
+struct Chunk {
+    bytes: BytesMut,
+    messages: usize,
+}
+
+impl Chunk {
+    fn new() -> Self {
+        Self { bytes: BytesMut::with_capacity(CHUNK_LEN), messages: 0 }
+    }
+
+    /// Counts the messages that start after `offset`. A body that has the same word only makes the
+    /// client read ahead less.
+    fn count_messages(&mut self, offset: usize) {
+        const COMMAND: &[u8] = b"MESSAGE";
+        let new = self.bytes.get(offset.saturating_sub(COMMAND.len() - 1)..).unwrap_or_default();
+        self.messages += new.windows(COMMAND.len()).filter(|word| *word == COMMAND).count();
+    }
+
+    /// Returns about how many bytes the messages will take when they are parked. For small ones, that
+    /// is several times their length.
+    fn parked_len(&self) -> usize {
+        self.bytes.capacity() + self.messages * size_of::<ReceivedMessage>()
+    }
 }
 
 impl<T: Transport> ReadAhead<T> {
@@ -39,17 +65,20 @@ impl<T: Transport> ReadAhead<T> {
             if self.len >= max_len || self.end.is_some() {
                 return reads > 0;
             }
-            let has_space = |last: &BytesMut| last.capacity() - last.len() >= CHUNK_LEN / 4;
+            let has_space =
+                |last: &Chunk| last.bytes.capacity() - last.bytes.len() >= CHUNK_LEN / 4;
             let last = if self.chunks.back().is_some_and(has_space) {
                 self.chunks.pop_back()
             } else {
                 None
             };
-            self.len -= last.as_ref().map_or(0, BytesMut::capacity);
-            let mut chunk = last.unwrap_or_else(|| BytesMut::with_capacity(CHUNK_LEN));
-            let read = self.inner.poll_read(cx, &mut chunk);
-            if !chunk.is_empty() {
-                self.len += chunk.capacity();
+            self.len -= last.as_ref().map_or(0, Chunk::parked_len);
+            let mut chunk = last.unwrap_or_else(Chunk::new);
+            let offset = chunk.bytes.len();
+            let read = self.inner.poll_read(cx, &mut chunk.bytes);
+            if !chunk.bytes.is_empty() {
+                chunk.count_messages(offset);
+                self.len += chunk.parked_len();
                 self.chunks.push_back(chunk);
             }
             match read {
@@ -72,11 +101,11 @@ impl<T: Transport> Transport for ReadAhead<T> {
         let Some(chunk) = self.chunks.pop_front() else {
             return self.end.take().map_or_else(|| self.inner.poll_read(cx, inbox), Poll::Ready);
         };
-        self.len -= chunk.capacity();
+        self.len -= chunk.parked_len();
         if self.chunks.is_empty() {
             self.chunks = VecDeque::new();
         }
-        inbox.unsplit(chunk);
+        inbox.unsplit(chunk.bytes);
         Poll::Ready(Ok(Received::Data))
     }
 

@@ -92,6 +92,23 @@ async fn end_of_the_connection_is_noticed_at_once_and_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn small_messages_after_large_ones_overflow_nothing_at_the_end_of_the_connection() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    let feed = client.subscribe("/topic/a").max_parked_len(2 << 20);
+    let mut feed = connection.confirm_subscribe(feed).await;
+    for number in 0..64 {
+        connection.write(&message(1, number, 1000)).await;
+    }
+    let (small, _) = flood(&mut connection, 1, 1).await;
+    drop(connection);
+    for _ in 0..64 + small {
+        within_a_second(feed.recv()).await.unwrap();
+    }
+    let _connection = within_a_second(peer.accept()).await;
+    assert_eq!(feed.end_reason(), None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_subscriptions_share_what_is_parked_for_a_waiting_reader() {
     let (client, _peer, mut connection, feeds) = subscribe(9, |feed| feed).await;
     let mut other = connection.confirm_subscribe(client.subscribe("/topic/b")).await;
