@@ -38,7 +38,7 @@ impl Chunk {
     fn count_messages(&mut self, offset: usize) {
         const COMMAND: &[u8] = b"MESSAGE";
         let new = self.bytes.get(offset.saturating_sub(COMMAND.len() - 1)..).unwrap_or_default();
-        self.messages += new.windows(COMMAND.len()).filter(|word| *word == COMMAND).count();
+        self.messages += memchr::memmem::find_iter(new, COMMAND).count();
     }
 
     /// Returns about how many bytes the messages will take when they are parked. For small ones, that

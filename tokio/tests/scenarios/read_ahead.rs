@@ -47,7 +47,7 @@ async fn flood(connection: &mut Connection, count: usize, body_len: usize) -> (u
 #[tokio::test(start_paused = true)]
 async fn subscriptions_share_one_bound_unless_the_application_has_chosen_to_stop() {
     let cases: [(Configure, _); 3] = [
-        (|feed| feed, 140..220),
+        (|feed| feed, 120..180),
         (|feed| feed.capacity(64), 0..1),
         (|feed| feed.overflow(Overflow::StopReading), 0..1),
     ];
@@ -55,7 +55,8 @@ async fn subscriptions_share_one_bound_unless_the_application_has_chosen_to_stop
         for count in [1, 10] {
             let (_client, _peer, mut connection, _feeds) = subscribe(count, configure).await;
             let (sent, _) = flood(&mut connection, count, 1000).await;
-            // The queues take 64 messages each, and the inbox and the connection up to 85.
+            // The queues take up to 64 messages each, and the inbox and the connection up to 85. Half
+            // of the limit is about 155 messages.
             let ahead = sent.saturating_sub(64 * count + 85);
             assert!(expected.contains(&ahead), "{count} subscriptions: {ahead}");
         }

@@ -39,7 +39,7 @@ struct Row {
     /// `None` once the message is dropped.
     ticket: Option<Weak<Ticket>>,
     /// A copy of the ticket's token, if `client` mode is emulated.
-    token: Option<AckToken>,
+    token: Option<Box<AckToken>>,
     hold: Option<Hold>,
 }
 
@@ -94,7 +94,7 @@ impl Acks {
         self.last_number += 1;
         self.outstanding += 1;
         let token = token.to_compact();
-        let copy = (self.scope.coverage == Coverage::Emulated).then(|| token.clone());
+        let copy = (self.scope.coverage == Coverage::Emulated).then(|| Box::new(token.clone()));
         let custody = Arc::clone(&self.custody);
         let ticket =
             Arc::new(Ticket::new(custody, self.session, self.last_number, token, self.scope));

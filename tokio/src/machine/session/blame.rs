@@ -145,7 +145,8 @@ pub(in crate::machine) fn decide(requests: &[Request<'_>], evidence: Evidence<'_
             limit.map_or(Outcome::Retry, |limit| outcome_of_suspect(request, limit))
         };
         let is_first_turn = matches!(request.turns(), TurnsTaken::NoneYet { .. });
-        decision.is_progress |= outcome == Outcome::Turn && is_first_turn;
+        decision.is_progress |=
+            outcome == Outcome::Turn && is_first_turn && evidence.error.is_some();
         decision.outcomes.push(outcome);
     }
     decision
