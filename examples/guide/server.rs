@@ -8,7 +8,7 @@ use stomp_proto::server::{ConnectResponse, ErrorResponse, Event};
 use stomp_proto::{Server, ServerConfig};
 use stomp_tokio::Driver;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 #[tokio::main]
 async fn main() -> std::io::Result<()> {
@@ -32,14 +32,14 @@ async fn main() -> std::io::Result<()> {
 async fn serve(socket: TcpStream) -> std::io::Result<()> {
     // The timeout closes a client that does not read.
     let config = ServerConfig::new().strict_write_timeout(Duration::from_secs(30));
-    let mut driver = Driver::tcp(Server::new(config, Instant::now()), socket)?;
+    let mut driver = Driver::tcp(Server::new(config, tokio::time::Instant::now()), socket)?;
     while let Some(event) = driver.next_event().await {
         handle(driver.session(), event);
     }
     Ok(())
 }
 
-fn handle(server: &mut Server<Instant, ()>, event: Event<()>) {
+fn handle(server: &mut Server<tokio::time::Instant, ()>, event: Event<()>) {
     match event {
         Event::Connect { responder, .. } => {
             let response = ConnectResponse::new("session-1");
