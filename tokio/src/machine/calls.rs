@@ -83,7 +83,7 @@ impl Machine {
                 } => match self.connection.session_mut() {
                     Some(session) if session.number != number => {}
                     Some(session) if is_required => {
-                        session.return_message(subscription, message, nack)
+                        session.return_message(subscription, message, nack);
                     }
                     Some(session) => session.forget_message(subscription, message),
                     None => {}

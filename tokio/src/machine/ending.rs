@@ -206,7 +206,7 @@ impl Machine {
                 Outcome::Retry | Outcome::Suspect => {}
                 Outcome::Turn => self.give_turn(key, reason, now),
                 Outcome::Rejected => {
-                    self.finish_key(key, Err(error.map_or(CallError::LOST, CallError::rejected)))
+                    self.finish_key(key, Err(error.map_or(CallError::LOST, CallError::rejected)));
                 }
                 Outcome::Unknown => {
                     let lost =

@@ -76,7 +76,7 @@ impl Machine {
             match frame.kind {
                 // It has not ended the session, and nothing else can show that it was accepted.
                 FrameKind::Resubscribe { has_receipt: false } => {
-                    accepted.push((receipt, frame.key))
+                    accepted.push((receipt, frame.key));
                 }
                 // It stays pending, because its ERROR may only be late, as after a backlog on a slow link.
                 FrameKind::Resubscribe { has_receipt: true } if delays_turns => {

@@ -32,7 +32,9 @@ fn message(id: usize, number: usize, body_len: usize) -> String {
 /// Sends to the subscriptions in turn until the client stops reading. Returns the number of whole
 /// messages, and the part of the last one that is left.
 async fn flood(connection: &mut Connection, count: usize, body_len: usize) -> (usize, Vec<u8>) {
-    for number in 0..100_000 {
+    let mut number = 0;
+    loop {
+        assert!(number < 100_000, "the client never stops reading");
         let mut rest = message(number % count + 1, number, body_len).into_bytes();
         while !rest.is_empty() {
             let Ok(len) = timeout(secs(1), connection.write_some(&rest)).await else {
@@ -40,8 +42,8 @@ async fn flood(connection: &mut Connection, count: usize, body_len: usize) -> (u
             };
             rest.drain(..len);
         }
+        number += 1;
     }
-    panic!("the client never stops reading");
 }
 
 #[tokio::test(start_paused = true)]

@@ -118,7 +118,6 @@ fn peak(count: usize, limit: usize, has_waiting_reader: bool) -> usize {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "the manual quotes these figures")]
 fn slow_subscriptions_share_one_bound_on_the_heap() {
     let (limit, most) = stomp_test::quick_or_full((SMALL_LIMIT, 50), (DEFAULT_LIMIT, 1000));
     for has_waiting_reader in [false, true] {

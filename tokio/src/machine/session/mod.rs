@@ -377,10 +377,9 @@ impl Session {
     /// Aborts a transaction without a receipt, unless it has ended.
     fn abort(&mut self, key: Key) {
         let Some(transaction) = self.transactions.get_mut(&key) else { return };
-        match transaction.abort(&mut self.protocol, &mut self.routes, false) {
-            Ok(Queued::Frame) => self.queued_untracked(),
-            // ABORT is refused only when the session is ending, which aborts the transaction too.
-            Ok(_) | Err(_) => {}
+        // ABORT is refused only when the session is ending, which aborts the transaction too.
+        if let Ok(Queued::Frame) = transaction.abort(&mut self.protocol, &mut self.routes, false) {
+            self.queued_untracked();
         }
     }
 
