@@ -398,8 +398,8 @@ async fn spring_recipe() {
 #[tokio::test]
 #[ignore = "needs STOMP_ARTEMIS"]
 async fn artemis_recipe() {
-    assert_prints("artemis", &url("ARTEMIS"), &["order 1"]).await;
-    backlog::assert_keeps_a_backlog("artemis", &url("ARTEMIS"), "/queue/orders", "order 1").await;
+    assert_prints("queue", &url("ARTEMIS"), &["order 1"]).await;
+    backlog::assert_keeps_a_backlog("queue", &url("ARTEMIS"), "/queue/orders", "order 1").await;
 }
 
 #[tokio::test]
@@ -431,7 +431,7 @@ async fn activemq_worker_survives_a_requester_that_has_left() {
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn rabbitmq_recipes() {
-    assert_prints("rabbitmq", &url("RABBITMQ"), &["order 1"]).await;
+    assert_prints("queue", &url("RABBITMQ"), &["order 1"]).await;
     assert_prints("rabbitmq_stream", &url("RABBITMQ"), &["one", "two"]).await;
 }
 

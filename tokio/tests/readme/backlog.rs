@@ -22,7 +22,7 @@ const SURPLUS: usize = 100;
 /// The examples that send one message and take one, with their queue and the body that they send.
 const ONE_SHOTS: [(&str, &str, &str); 3] = [
     ("greet", "/queue/greetings", "hello"),
-    ("rabbitmq", "/queue/orders", "order 1"),
+    ("queue", "/queue/orders", "order 1"),
     ("last_job", "/queue/tasks", "task 1"),
 ];
 

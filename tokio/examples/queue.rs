@@ -1,4 +1,4 @@
-//! Passes a message through a RabbitMQ queue.
+//! Passes a message through a queue.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "shows progress and the result")]
 use stomp_tokio::{Address, Config};
 
