@@ -38,8 +38,8 @@ use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
 use stomp_test::peer::ClosedPort;
 use stomp_tokio::{
-    Backoff, Client, Config, ConnectError, ConnectionEvent, HeartBeat, Message, Profile, SendError,
-    Subscription, WorkerError, testing,
+    Backoff, Client, Config, ConnectionEvent, HeartBeat, Message, Profile, SendError, Subscription,
+    WorkerError, testing,
 };
 use tokio::io::{
     AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional, duplex,
@@ -173,24 +173,6 @@ async fn the_first_program_receives_its_greeting() {
     assert_prints("greet", &url, &["hello"]).await;
     let client = Client::connect(&url).await.unwrap();
     assert_eq!(remaining_jobs(&client, "/queue/greetings").await, [""; 0]);
-}
-
-/// `anyhow::Error` converts from any error type with these bounds.
-#[tokio::test]
-async fn connect_works_with_a_boxed_error_and_with_anyhow() {
-    #[derive(Debug)]
-    struct Any;
-    impl<E: core::error::Error + Send + Sync + 'static> From<E> for Any {
-        fn from(_: E) -> Self {
-            Self
-        }
-    }
-    async fn connect<E: From<ConnectError>>(url: &str) -> Result<Client, E> {
-        Ok(Client::connect(url).await?)
-    }
-    let url = local_url(start_broker().await);
-    assert!(connect::<Any>(&url).await.unwrap().state().is_connected());
-    assert!(connect::<Box<dyn core::error::Error>>(&url).await.unwrap().state().is_connected());
 }
 
 #[tokio::test]

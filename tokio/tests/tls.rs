@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 #![expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
 
-use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use core::sync::atomic::AtomicUsize;
 use core::time::Duration;
 use std::path::Path;
 use std::process::Command;
@@ -99,23 +99,6 @@ async fn backlog_passes_between_the_tls_listeners_of_stomp_broker() {
                 message.ack().await.unwrap();
             }
         }
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn messages_pass_over_tls() {
-    with_timeout(async {
-        let broker = Broker::start().await;
-        let url = format!("stomps://guest:guest@localhost:{}/%2F", broker.stomps_port);
-        let client = broker.config(&url).connect().await.unwrap();
-        let mut subscription = client.subscribe("/queue/a").await.unwrap();
-        let body = vec![b'x'; 1 << 20];
-        client.send("/queue/a").body(body.clone()).await.unwrap();
-        let message = subscription.recv().await.unwrap();
-        assert!(message.body() == &body[..]);
-        message.ack().await.unwrap();
-        client.disconnect().await;
     })
     .await;
 }

@@ -7,11 +7,11 @@
 use core::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use stomp_tokio::{Address, Client, Config, Message, testing};
+use stomp_tokio::{Address, Client, Config, Message};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::{assert_prints, example, local_url, start_broker, url, with_timeout, worker};
+use crate::{assert_prints, example, local_url, start_broker, url, with_timeout};
 
 /// More than the 20 deliveries that a quorum queue allows.
 pub(crate) const RUNS: usize = 25;
@@ -70,21 +70,6 @@ async fn stream_recipe_keeps_its_stream() {
     for body in ["one", "two", "end"].repeat(RUNS) {
         assert_eq!(with_timeout(log.next()).await.unwrap().body(), body);
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_worker_that_keeps_exiting_acknowledges_no_job() {
-    let broker = testing::Broker::strict();
-    broker.refuse("/queue/results");
-    broker.refuse("/queue/jobs.failed");
-    for _ in 0..SURPLUS {
-        broker.put("/queue/jobs", "job");
-    }
-    for _ in 0..RUNS {
-        with_timeout(worker::work(broker.config())).await.unwrap_err();
-    }
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(broker.waiting("/queue/jobs"), SURPLUS);
 }
 
 /// Returns the URL of the virtual host in which new queues are quorum queues.

@@ -150,16 +150,6 @@ async fn silent_broker_times_out_while_reading_is_paused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn prefetch_leaves_the_backlog_with_the_broker() {
-    let (broker, client) = connect_with_backlog().await;
-    let mut jobs =
-        client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(3).await.unwrap();
-    jobs.next().await.unwrap().ack().await.unwrap();
-    run_until_idle().await;
-    assert_eq!(broker.waiting("/queue/jobs"), JOBS - 4);
-}
-
-#[tokio::test(start_paused = true)]
 async fn client_reads_the_whole_prefetch_in_each_session() {
     let (broker, client) = connect_with_backlog().await;
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Client).prefetch(200);

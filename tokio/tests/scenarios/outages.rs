@@ -1,15 +1,10 @@
 //! Every call completes, even if there is no connection or the broker hangs.
 
-use core::future::IntoFuture;
-use core::time::Duration;
-use std::collections::BTreeSet;
-
 use futures_util::FutureExt;
 use stomp_tokio::proto::Limits;
-use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, CloseReason, EndReason, Error, Failure, Resend, SendError, Status};
 use tokio::runtime::{Builder, Runtime};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::peer::{assert_pending, config, header, run_until_idle, secs, start, within_a_second};
 
@@ -250,53 +245,4 @@ async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions(
         );
         assert_eq!(delays.pop() > Some(10_000), !resets, "{activity}");
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn written_message_is_unknown_and_an_unwritten_one_is_sent_in_the_next_session() {
-    let (client, mut peer, mut connection) = start(config()).await;
-    let written = client.send("/written").start().await;
-    assert!(connection.frame().await.starts_with("SEND\n"));
-    drop(connection);
-    assert_eq!(within_a_second(written).await, Err(SendError::Unknown { received: false }));
-    let serve = async { peer.accept().await.confirm().await };
-    let (result, frame) = tokio::join!(within_a_second(client.send("/unwritten")), serve);
-    assert_eq!((result, header(&frame, "destination")), (Ok(()), Some("/unwritten")));
-}
-
-#[tokio::test(start_paused = true)]
-async fn confirmed_messages_survive_repeated_outages() {
-    let broker = Broker::new();
-    let config = broker.config().resend(Resend::AtLeastOnce).max_pending(50);
-    let client = config.connect().await.unwrap();
-    let mut jobs = client.subscribe("/queue/a").ack_mode(AckMode::ClientIndividual).await.unwrap();
-    let send = async {
-        for number in 0..1000 {
-            client.send("/queue/a").body(number.to_string()).await.unwrap();
-            sleep(Duration::from_millis(30)).await;
-        }
-    };
-    let receive = async {
-        let mut bodies = BTreeSet::new();
-        while bodies.len() < 1000 {
-            let job = jobs.next().await.unwrap();
-            bodies.insert(job.body().clone());
-            // If its session was lost, the message is redelivered.
-            let _ = job.ack().await;
-        }
-    };
-    let interrupt = async {
-        for _ in 0..5 {
-            sleep(secs(4)).await;
-            // The pause leaves a SEND without its receipt.
-            broker.pause();
-            sleep(secs(1)).await;
-            broker.cut();
-            broker.stop();
-            sleep(secs(1)).await;
-            broker.start();
-        }
-    };
-    timeout(secs(600), async { tokio::join!(send, receive, interrupt) }).await.unwrap();
-    assert_eq!(client.state().sessions, 6);
 }

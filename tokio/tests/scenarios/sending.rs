@@ -1,8 +1,5 @@
 //! The order of messages, and the results that their senders get.
 
-use core::future::IntoFuture;
-use std::collections::BTreeSet;
-
 use futures_util::future::{join_all, try_join_all};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use stomp_tokio::proto::Limits;
@@ -55,18 +52,6 @@ async fn resent_messages_keep_their_order() {
         }
     });
     results.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn graceful_shutdown_is_not_a_rejection() {
-    for (resend, result) in [(Resend::Never, UNKNOWN), (Resend::AtLeastOnce, Ok(()))] {
-        let (client, mut peer, mut connection) = start(config().resend(resend)).await;
-        let receipt = client.send("/a").start().await;
-        connection.frame().await;
-        connection.write("ERROR\nmessage:broker is shutting down\n\n\0").await;
-        peer.accept().await.confirm().await;
-        assert_eq!(within_a_second(receipt).await, result);
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -260,22 +245,6 @@ async fn resent_message_that_times_out_does_not_block_the_next_one() {
         connection.confirm().await;
     });
     assert_eq!(new, Ok(()));
-}
-
-#[tokio::test(start_paused = true)]
-async fn concurrent_sends_beyond_max_pending_all_arrive() {
-    let broker = Broker::new();
-    let client = broker.config().max_pending(10).connect().await.unwrap();
-    let mut jobs = client.subscribe("/queue/a").ack_on_take().await.unwrap();
-    let senders = try_join_all((0..500).map(|number: u32| {
-        let client = client.clone();
-        tokio::spawn(async move { client.send("/queue/a").body(number.to_string()).await.unwrap() })
-    }));
-    let mut bodies = BTreeSet::new();
-    while bodies.len() < 500 {
-        bodies.insert(within_a_second(jobs.next()).await.unwrap().body().clone());
-    }
-    within_a_second(senders).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

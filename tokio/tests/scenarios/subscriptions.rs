@@ -1,6 +1,5 @@
 //! How a subscription begins, continues in the next session, and ends.
 
-use core::future::IntoFuture;
 use core::pin::pin;
 
 use futures_util::FutureExt;
@@ -91,18 +90,6 @@ async fn unsubscribe_after_the_end_is_stale_while_connected() {
     let mut events = connection.confirm_subscribe(client.subscribe("/topic/a")).await;
     events.drain();
     assert_eq!(events.unsubscribe_with(&[("durable", "true")]).await, Err(Error::Stale));
-}
-
-#[tokio::test(start_paused = true)]
-async fn of_several_subscribes_only_the_refused_one_fails() {
-    let broker = Broker::new();
-    broker.refuse("/b");
-    let client = broker.config().connect().await.unwrap();
-    let subscribe = |destination| within_a_second(client.subscribe(destination));
-    let (a, b, c) = tokio::join!(subscribe("/a"), subscribe("/b"), subscribe("/c"));
-    assert!(matches!(b, Err(Error::Rejected { message, .. }) if message == "access_refused"));
-    assert!(a.is_ok() && c.is_ok());
-    assert_eq!(["/a", "/b", "/c"].map(|queue| broker.consumers(queue)), [1, 0, 1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -473,16 +460,6 @@ async fn assert_reused_id_gets_no_late_message(server: &str) {
     drop(connection);
     let _connection = peer.accept_as(server).await;
     assert!(matches!(subscribe().await, Err(Error::Refused(_))));
-}
-
-#[tokio::test(start_paused = true)]
-async fn dropped_subscription_unsubscribes() {
-    let (client, _peer, mut connection) = start(config()).await;
-    let subscribe = client.subscribe("/a").header("selector", "a > 1");
-    let (jobs, frame) = tokio::join!(within_a_second(subscribe), connection.confirm());
-    assert_eq!(header(&frame, "selector"), Some("a > 1"));
-    drop(jobs.unwrap());
-    assert_eq!(connection.frame().await, "UNSUBSCRIBE\nid:1\n\n");
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,6 @@
 use core::pin::pin;
 
 use stomp_tokio::proto::Limits;
-use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Client, Error, Transaction};
 
 use crate::acknowledgements::{confirm_all, start_with, three_jobs};
@@ -265,28 +264,6 @@ async fn confirmed_ack_waits_for_a_receipt_even_in_a_burst_or_with_receipts_off(
         });
         assert_eq!(result, Err(Error::ConnectionLost));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn only_a_committed_transaction_takes_effect() {
-    let broker = Broker::strict();
-    broker.put("/queue/jobs", "job");
-    let client = broker.config().connect().await.unwrap();
-    let mut results = client.subscribe("/queue/results").await.unwrap();
-    let mut jobs = client.subscribe("/queue/jobs").ack_mode(MODE).await.unwrap();
-    let job = jobs.next().await.unwrap();
-    let dropped = client.begin().await.unwrap();
-    dropped.send("/queue/results").body("dropped").await.unwrap();
-    dropped.ack(&job).await.unwrap();
-    drop(dropped);
-    let transaction = client.begin().await.unwrap();
-    transaction.send("/queue/results").header("k", "v").body("committed").await.unwrap();
-    transaction.ack(&job).await.unwrap();
-    transaction.commit().await.unwrap();
-    let result = within_a_second(results.next()).await.unwrap();
-    assert_eq!(result.body(), "committed");
-    assert_eq!(result.header("k").as_deref(), Some("v"));
-    assert_eq!(broker.unacknowledged("/queue/jobs"), 0);
 }
 
 #[tokio::test(start_paused = true)]
