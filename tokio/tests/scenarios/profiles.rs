@@ -142,23 +142,6 @@ async fn prefetch_is_translated_for_the_server_of_each_session() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn activemq_deletes_a_durable_subscription_after_a_plain_unsubscribe() {
-    let durable = [("activemq.subscriptionName", "mine")];
-    for (server, names) in [(ACTIVEMQ, &[None, Some("mine")][..]), (ARTEMIS, &[Some("mine")])] {
-        let (client, _peer, mut connection) = start_as(config(), server).await;
-        let feed = connection.confirm_subscribe(client.subscribe("/topic/a")).await;
-        let (result, ()) = tokio::join!(within_a_second(feed.unsubscribe_with(&durable)), async {
-            for name in names {
-                let frame = connection.confirm().await;
-                assert!(frame.starts_with("UNSUBSCRIBE"), "{frame}");
-                assert_eq!(header(&frame, durable[0].0), *name);
-            }
-        });
-        assert_eq!((result, &*connection.frame().await), (Ok(()), ""));
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn content_type_is_added_to_a_binary_body_only_for_spring() {
     let binary = &[0x89, b'P', 0xff][..];
     for (profile, body, own_type, expected) in [

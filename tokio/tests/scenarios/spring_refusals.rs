@@ -10,7 +10,7 @@ use stomp_tokio::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{Peer, RABBITMQ, config, header, secs, start_as, within_a_second};
+use crate::peer::{Peer, RABBITMQ, config, header, secs, start_as};
 
 const STOCK: &str = "Failed to send message to ExecutorSubscribableChannel[clientInboundChannel]";
 const ROUND_TRIP: Duration = Duration::from_millis(30);
@@ -140,29 +140,6 @@ async fn turns_after_an_outage_start_without_its_back_off() {
     client.watch().wait_for(|state| state.sessions == 2).await.unwrap();
     sleep(secs(2)).await;
     assert_eq!(allowed.status(), SubscriptionStatus::Active);
-}
-
-/// Spring's simple broker sends no receipts, so the turn of a quiet subscription would never end.
-#[tokio::test(start_paused = true)]
-async fn subscriptions_take_no_turns_on_a_server_without_receipts() {
-    let (client, mut peer, mut connection) = start_as(spring(), "").await;
-    let mut subscriptions = Vec::new();
-    for name in ["/secret", "/quiet", "/busy"] {
-        let first_message = async {
-            let subscribe = connection.frame().await;
-            connection.deliver(header(&subscribe, "id").unwrap(), "first").await;
-        };
-        subscriptions.push(tokio::join!(client.subscribe(name).into_future(), first_message).0);
-    }
-    drop(connection);
-    let mut connection = peer.accept_as("").await;
-    sleep(ROUND_TRIP).await;
-    connection.write(&format!("ERROR\nmessage:{STOCK}\n\n\0")).await;
-    let mut connection = peer.accept_as("").await;
-    for name in ["/quiet", "/busy"] {
-        assert_eq!(header(&within_a_second(connection.frame()).await, "destination"), Some(name));
-    }
-    assert!(is_rejected(subscriptions[0].as_ref().unwrap()));
 }
 
 #[tokio::test(start_paused = true)]

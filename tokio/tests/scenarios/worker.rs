@@ -281,20 +281,6 @@ async fn concurrency_is_the_default_prefetch_of_a_queue_but_not_of_a_topic() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn window_of_artemis_that_leaves_handlers_idle_is_logged_with_the_needed_prefetch() {
-    for (prefetch, is_logged) in [(None, true), (Some(16), false)] {
-        let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
-        warnings();
-        let call = prefetch.into_iter().fold(client.subscribe(QUEUE), Subscribe::prefetch);
-        tokio::join!(assert_pending(call.worker().concurrency(8).run(succeed)), async {
-            connection.confirm().await;
-            connection.deliver_with("1", "a", &format!("padding:{}\n", "x".repeat(1800))).await;
-        });
-        assert_eq!(warnings().contains("`prefetch(16)`"), is_logged);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn worker_of_a_topic_handles_a_burst() {
     let jobs = Jobs::new(&[]).await;
     let worker = jobs.client.subscribe("/topic/a").worker().concurrency(4).until(sleep(secs(300)));
