@@ -150,37 +150,22 @@ fn tail_of_a_burst_is_written_when_the_runtime_shuts_down() {
 
 #[tokio::test(start_paused = true)]
 async fn busy_reader_does_not_stop_heart_beats_or_acks() {
-    for acks in [false, true] {
-        let (client, writes) = recorded(60).await;
+    for (acks, len) in [(false, 3), (true, 3), (false, 30_000), (true, 30_000)] {
+        let (client, writes) = recorded_with_body(60, &"x".repeat(len)).await;
         let jobs = client.subscribe("/queue/jobs");
         let mut jobs =
             if acks { jobs.ack_on_take() } else { jobs.ack_mode(AckMode::Auto) }.await.unwrap();
-        run_until_idle().await;
-        for _ in 0..5 {
-            writes.take();
-            for _ in 0..if acks { 2 } else { 12 } {
-                jobs.next().await.unwrap();
-                block_for(Duration::from_millis(100));
-            }
-            assert!(!writes.take().is_empty(), "acks: {acks}");
+        // The large messages are still being read while the reader works.
+        if len == 3 {
+            run_until_idle().await;
         }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn busy_reader_of_large_messages_does_not_stop_heart_beats_or_acks() {
-    for acks in [false, true] {
-        let (client, writes) = recorded_with_body(60, &"x".repeat(30_000)).await;
-        let jobs = client.subscribe("/queue/jobs");
-        let mut jobs =
-            if acks { jobs.ack_on_take() } else { jobs.ack_mode(AckMode::Auto) }.await.unwrap();
         for _ in 0..5 {
             writes.take();
             for _ in 0..if acks { 2 } else { 12 } {
                 jobs.next().await.unwrap();
                 block_for(Duration::from_millis(100));
             }
-            assert!(!writes.take().is_empty(), "acks: {acks}");
+            assert!(!writes.take().is_empty(), "acks: {acks}, {len} bytes");
         }
     }
 }

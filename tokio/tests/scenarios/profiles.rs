@@ -141,44 +141,48 @@ async fn prefetch_is_translated_for_the_server_of_each_session() {
     }
 }
 
+/// Sends a body directly, in a transaction and as a request, and checks the `content-type` of each.
+async fn assert_content_type(
+    profile: Profile,
+    destination: &str,
+    body: &'static [u8],
+    own_type: Option<&str>,
+    expected: Option<&str>,
+) {
+    let broker = Broker::new();
+    let client = broker.config().profile(profile).receipts(true).connect().await.unwrap();
+    let transaction = client.begin().await.unwrap();
+    let mut plain = client.send(destination).body(body);
+    let mut transacted = transaction.send(destination).body(body);
+    let mut request = client.request(destination, body);
+    if let Some(own_type) = own_type {
+        plain = plain.header("content-type", own_type);
+        transacted = transacted.header("content-type", own_type);
+        request = request.header("content-type", own_type);
+    }
+    plain.await.unwrap();
+    transacted.await.unwrap();
+    transaction.commit().await.unwrap();
+    assert_pending(request).await;
+
+    let mut sends = broker.received();
+    sends.retain(|frame| frame.body() == body);
+    assert_eq!(sends.len(), 3, "{destination}");
+    for send in sends {
+        let types = send.headers().iter().filter(|header| header.name() == "content-type");
+        let types: Vec<_> = types.map(stomp_tokio::proto::frame::Header::value).collect();
+        assert_eq!(types, expected.as_slice(), "{destination}");
+    }
+}
+
+const BINARY: &[u8] = &[0x89, b'P', 0xff];
+
 #[tokio::test(start_paused = true)]
 async fn content_type_is_added_to_a_binary_body_only_for_spring() {
-    let binary = &[0x89, b'P', 0xff][..];
-    for (profile, body, own_type, expected) in [
-        (Profile::Spring, binary, None, Some("application/octet-stream")),
-        (
-            Profile::Spring,
-            binary,
-            Some("Application/Octet-Stream"),
-            Some("Application/Octet-Stream"),
-        ),
-        (Profile::Spring, "€".as_bytes(), None, None),
-        (Profile::Generic, binary, None, None),
-    ] {
-        let broker = Broker::new();
-        let client = broker.config().profile(profile).receipts(true).connect().await.unwrap();
-        let transaction = client.begin().await.unwrap();
-        let mut plain = client.send("/queue/a").body(body);
-        let mut transacted = transaction.send("/queue/a").body(body);
-        let mut request = client.request("/queue/a", body);
-        if let Some(own_type) = own_type {
-            plain = plain.header("content-type", own_type);
-            transacted = transacted.header("content-type", own_type);
-            request = request.header("content-type", own_type);
-        }
-        plain.await.unwrap();
-        transacted.await.unwrap();
-        transaction.commit().await.unwrap();
-        assert_pending(request).await;
-        let mut sends = broker.received();
-        sends.retain(|frame| frame.body() == body);
-        assert_eq!(sends.len(), 3);
-        for send in sends {
-            let types = send.headers().iter().filter(|header| header.name() == "content-type");
-            let types: Vec<_> = types.map(stomp_tokio::proto::frame::Header::value).collect();
-            assert_eq!(types, expected.as_slice());
-        }
-    }
+    let own_type = Some("Application/Octet-Stream");
+    assert_content_type(Profile::Spring, "/queue/a", BINARY, own_type, own_type).await;
+    assert_content_type(Profile::Spring, "/queue/a", "€".as_bytes(), None, None).await;
+    assert_content_type(Profile::Generic, "/queue/a", BINARY, None, None).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,23 +216,8 @@ async fn content_type_is_added_only_for_the_usual_broker_prefixes_of_spring() {
     ];
     let binary_type = Some("application/octet-stream");
     for (destinations, expected) in [(&for_brokers[..], binary_type), (&for_others[..], None)] {
-        for &destination in destinations {
-            let broker = Broker::new();
-            let config = broker.config().profile(Profile::Spring).receipts(true);
-            let client = config.connect().await.unwrap();
-            let body = &[0x08, 0xac, 0x02][..];
-            client.send(destination).body(body).await.unwrap();
-            let transaction = client.begin().await.unwrap();
-            transaction.send(destination).body(body).await.unwrap();
-            transaction.commit().await.unwrap();
-            assert_pending(client.request(destination, body)).await;
-
-            let mut sends = broker.received();
-            sends.retain(|frame| frame.body() == body);
-            assert_eq!(sends.len(), 3, "{destination}");
-            for send in sends {
-                assert_eq!(send.header("content-type").as_deref(), expected, "{destination}");
-            }
+        for destination in destinations {
+            assert_content_type(Profile::Spring, destination, BINARY, None, expected).await;
         }
     }
 }

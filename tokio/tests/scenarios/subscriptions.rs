@@ -431,12 +431,8 @@ async fn receipt_of_an_unsubscribe_neither_exceeds_its_limit_nor_causes_a_reconn
 }
 
 #[tokio::test(start_paused = true)]
-async fn reused_id_gets_no_message_that_activemq_delivers_after_the_receipt() {
+async fn reused_id_gets_no_message_that_is_delivered_after_the_receipt() {
     assert_reused_id_gets_no_late_message(ACTIVEMQ).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn reused_id_gets_no_message_that_artemis_delivers_after_the_receipt() {
     assert_reused_id_gets_no_late_message(ARTEMIS).await;
 }
 
