@@ -8,16 +8,9 @@ use tokio::time::sleep;
 
 use crate::logs::warnings;
 use crate::peer::{
-    ACTIVEMQ, Connection, Peer, RABBITMQ, STOMP_BROKER, config, header, run_until_idle, secs,
-    start, start_as, within_a_second,
+    ACTIVEMQ, Connection, RABBITMQ, STOMP_BROKER, config, header, run_until_idle, secs, start,
+    start_as, within_a_second,
 };
-
-/// Starts a session whose CONNECTED has this `server` header.
-pub(crate) async fn start_with(server: &str) -> (Client, Connection) {
-    let (config, mut peer) = Peer::attach(config());
-    let connected = format!("CONNECTED\nversion:1.2\nserver:{server}\n\n\0");
-    (config.connect_in_background(), peer.answer(&connected).await)
-}
 
 /// Subscribes, and takes three messages with the ids `a`, `b` and `c`.
 pub(crate) async fn three_jobs(
@@ -62,11 +55,11 @@ async fn repeated_or_covered_ack_writes_nothing() {
 #[tokio::test(start_paused = true)]
 async fn nack_covers_earlier_messages_except_on_activemq() {
     for (server, result, frames) in [
-        ("RabbitMQ/4", Err(Error::Stale), "NACK:a NACK:b"),
-        ("stomp-broker/0", Err(Error::Stale), "NACK:b"),
-        ("ActiveMQ/5", Ok(()), "NACK:b ACK:a"),
+        (RABBITMQ, Err(Error::Stale), "NACK:a NACK:b"),
+        (STOMP_BROKER, Err(Error::Stale), "NACK:b"),
+        (ACTIVEMQ, Ok(()), "NACK:b ACK:a"),
     ] {
-        let (client, mut connection) = start_with(server).await;
+        let (client, _peer, mut connection) = start_as(config(), server).await;
         let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         assert_eq!([b.nack().await, b.nack().await], [Ok(()), Ok(())]);
         assert_eq!(b.ack().await, Err(Error::Stale));
@@ -119,7 +112,7 @@ async fn refused_nack_leaves_the_message_unsettled() {
 #[tokio::test(start_paused = true)]
 async fn ack_is_stale_on_rabbitmq_after_the_subscription_ends() {
     for end in ["drop", "unsubscribe", "overflow"] {
-        let (client, mut connection) = start_with("RabbitMQ/4").await;
+        let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
         let jobs = client.subscribe("/a").ack_mode(AckMode::Client).capacity(1).max_parked_len(0);
         let mut jobs = connection.confirm_subscribe(jobs).await;
         for id in ["a", "b", "c"] {
@@ -129,7 +122,7 @@ async fn ack_is_stale_on_rabbitmq_after_the_subscription_ends() {
         match end {
             "drop" => drop(jobs),
             "unsubscribe" => tokio::join!(jobs.unsubscribe(), connection.confirm()).0.unwrap(),
-            _ => tokio::join!(within_a_second(client.send("/b")), connection.confirm()).0.unwrap(),
+            _ => connection.confirm_call(client.send("/b")).await.0.unwrap(),
         }
         assert_eq!((job.is_stale(), job.ack().await), (true, Err(Error::Stale)), "{end}");
         assert!(!confirm_all(&mut connection).await.contains("ACK"), "{end}");
@@ -138,8 +131,8 @@ async fn ack_is_stale_on_rabbitmq_after_the_subscription_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn late_ack_is_written_unless_the_server_is_known_to_refuse_it() {
-    for server in ["stomp-broker/0.1", "other"] {
-        let (client, mut connection) = start_with(server).await;
+    for server in [STOMP_BROKER, "server:other\n"] {
+        let (client, _peer, mut connection) = start_as(config(), server).await;
         let (jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         drop(jobs);
         assert_eq!(confirm_all(&mut connection).await, "UNSUBSCRIBE:1");
@@ -262,7 +255,7 @@ async fn ack_on_take_overflows_if_the_broker_ignores_the_prefetch_and_reads_no_a
 
 #[tokio::test(start_paused = true)]
 async fn reusing_its_id_ends_a_dropped_subscription_at_once() {
-    let (client, mut connection) = start_with("RabbitMQ/4").await;
+    let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
     let (mut jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
     jobs.drain();
     drop(jobs);
@@ -366,8 +359,7 @@ async fn manual_acknowledgements_never_inherit_a_prefetch() {
                 "header" => subscribe.header("prefetch-count", "7"),
                 _ => subscribe,
             };
-            let (subscription, frame) =
-                tokio::join!(within_a_second(subscribe), connection.confirm());
+            let (subscription, frame) = connection.confirm_call(subscribe).await;
             assert_eq!(header(&frame, "prefetch-count").unwrap_or("-"), count, "{calls}");
             kept.push(subscription);
         }

@@ -18,26 +18,17 @@ use tokio::time::sleep;
 
 use crate::peer::{Peer, config, run_until_idle, secs};
 
-/// The bytes of each write of a client.
-#[derive(Clone, Default)]
-struct Writes(Arc<Mutex<Vec<String>>>);
+/// Passes the bytes of each write to a function.
+pub(crate) struct InspectWriter<F>(pub(crate) WriteHalf<DuplexStream>, pub(crate) F);
 
-struct Recorder(WriteHalf<DuplexStream>, Writes);
-
-impl Writes {
-    fn take(&self) -> Vec<String> {
-        core::mem::take(&mut self.0.lock().unwrap())
-    }
-}
-
-impl AsyncWrite for Recorder {
+impl<F: Fn(&[u8]) + Unpin> AsyncWrite for InspectWriter<F> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let len = core::task::ready!(Pin::new(&mut self.0).poll_write(context, bytes))?;
-        self.1.0.lock().unwrap().push(String::from_utf8_lossy(bytes.split_at(len).0).into());
+        self.1(bytes.split_at(len).0);
         Poll::Ready(Ok(len))
     }
 
@@ -47,6 +38,16 @@ impl AsyncWrite for Recorder {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}
+
+/// The bytes of each write of a client.
+#[derive(Clone, Default)]
+struct Writes(Arc<Mutex<Vec<String>>>);
+
+impl Writes {
+    fn take(&self) -> Vec<String> {
+        core::mem::take(&mut self.0.lock().unwrap())
     }
 }
 
@@ -62,7 +63,10 @@ async fn recorded_with_body(jobs: usize, body: &str) -> (Client, Writes) {
     let log = writes.clone();
     let connect = config.connect_with(move |_| {
         let (input, output) = tokio::io::split(broker.open());
-        ready(Ok(tokio::io::join(input, Recorder(output, log.clone()))))
+        let log = log.clone();
+        let record =
+            move |bytes: &[u8]| log.0.lock().unwrap().push(String::from_utf8_lossy(bytes).into());
+        ready(Ok(tokio::io::join(input, InspectWriter(output, record))))
     });
     (connect.await.unwrap(), writes)
 }

@@ -48,7 +48,7 @@ async fn back_off_grows_after_empty_sessions_and_resets_after_a_receipt() {
         connection = peer.accept().await;
         assert!(start.elapsed().as_millis() >= 50 << doublings);
     }
-    tokio::join!(within_a_second(client.send("/a")), connection.confirm()).0.unwrap();
+    connection.confirm_call(client.send("/a")).await.0.unwrap();
     connection.write("ERROR\nmessage:no\n\n\0").await;
     within_a_second(peer.accept()).await;
 }

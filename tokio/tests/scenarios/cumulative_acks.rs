@@ -36,7 +36,7 @@ async fn only_a_known_broker_is_asked_for_client_individual_and_only_to_hold_sev
             (client.subscribe(QUEUE).ack_on_take(), for_one),
             (client.subscribe(QUEUE).prefetch(2), for_several),
         ] {
-            let (jobs, frame) = tokio::join!(within_a_second(call), connection.confirm());
+            let (jobs, frame) = connection.confirm_call(call).await;
             assert_eq!(header(&frame, "ack"), Some(mode), "{server}{frame}");
             kept.push(jobs);
         }

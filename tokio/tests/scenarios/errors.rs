@@ -342,7 +342,7 @@ async fn error_without_receipt_id_rejects_the_only_request_or_subscribe() {
     );
 
     let mut connection = peer.accept().await;
-    let (result, frame) = tokio::join!(within_a_second(client.send("/c")), connection.confirm());
+    let (result, frame) = connection.confirm_call(client.send("/c")).await;
     assert_eq!((result, header(&frame, "destination")), (Ok(()), Some("/c")), "nothing is resent");
 }
 
@@ -355,6 +355,6 @@ async fn reply_to_a_departed_requester_does_not_fail_its_transaction() {
     connection.frame().await;
     transaction.send("/remote-temp-queue/ID:gone:1").await.unwrap();
     error.replay(&mut connection).await;
-    let (result, frame) = tokio::join!(within_a_second(transaction.commit()), connection.confirm());
+    let (result, frame) = connection.confirm_call(transaction.commit()).await;
     assert!(result.is_ok() && frame.starts_with("COMMIT"), "{result:?} {frame}");
 }

@@ -86,7 +86,7 @@ async fn flush_reads_the_receipt_of_an_earlier_call_after_a_full_subscription() 
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
     assert_pending(client.flush()).await;
-    tokio::join!(within_a_second(client.flush()), connection.confirm()).0.unwrap();
+    connection.confirm_call(client.flush()).await.0.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -225,9 +225,7 @@ async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions(
             match activity {
                 "long session" => sleep(secs(5)).await,
                 "confirmed send" => {
-                    tokio::join!(within_a_second(client.send("/b")), connection.confirm())
-                        .0
-                        .unwrap();
+                    connection.confirm_call(client.send("/b")).await.0.unwrap();
                 }
                 "rejected send" => {
                     let receipt = client.send("/b").start().await;

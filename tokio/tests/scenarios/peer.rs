@@ -143,9 +143,17 @@ impl Connection {
         frame
     }
 
+    /// Makes a call, and confirms its frame. Returns the call's result and that frame.
+    pub(crate) async fn confirm_call<T>(
+        &mut self,
+        call: impl IntoFuture<Output = T>,
+    ) -> (T, String) {
+        tokio::join!(within_a_second(call), self.confirm())
+    }
+
     /// Subscribes, and confirms the SUBSCRIBE.
     pub(crate) async fn confirm_subscribe(&mut self, subscribe: Subscribe<'_>) -> Subscription {
-        tokio::join!(within_a_second(subscribe), self.confirm()).0.unwrap()
+        self.confirm_call(subscribe).await.0.unwrap()
     }
 
     /// Sends a MESSAGE for the subscription `id`. The body is also its message id and ack id.

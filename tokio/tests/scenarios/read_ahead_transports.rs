@@ -1,13 +1,6 @@
 //! Reading ahead through TLS and WebSocket, which have buffers and errors of their own.
 
-#![expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
-
-use std::sync::Arc;
-
 use futures_util::{SinkExt, StreamExt};
-use stomp_tokio::rustls::crypto::ring;
-use stomp_tokio::rustls::pki_types::PrivatePkcs8KeyDer;
-use stomp_tokio::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use stomp_tokio::{Client, Config, Failure, HeartBeat, Subscription};
 use tokio::io::{self, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::time::timeout;
@@ -15,6 +8,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_tungstenite::{WebSocketStream, accept_async};
 
 use crate::peer::{Peer, run_until_idle, secs, within_a_second};
+use crate::transports::tls;
 
 const SCHEMES: [&str; 3] = ["stomps", "ws", "wss"];
 /// Half of it holds about 800 messages.
@@ -87,26 +81,6 @@ impl Wire {
     }
 }
 
-/// Returns both ends' settings for a self-signed certificate.
-fn tls() -> (Arc<ClientConfig>, TlsAcceptor) {
-    let identity = rcgen::generate_simple_self_signed(["broker.test".to_owned()]).unwrap();
-    let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
-    let mut roots = RootCertStore::empty();
-    roots.add(identity.cert.der().clone()).unwrap();
-    let client = ClientConfig::builder_with_provider(ring::default_provider().into())
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    let server = ServerConfig::builder_with_provider(ring::default_provider().into())
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_no_client_auth()
-        .with_single_cert(vec![identity.cert.der().clone()], key.into())
-        .unwrap();
-    (Arc::new(client), Arc::new(server).into())
-}
-
 /// Passes bytes between the client and the returned stream. When that ends, the client gets `trailer`.
 fn relay(client: DuplexStream, trailer: &'static [u8]) -> DuplexStream {
     let (ours, theirs) = io::duplex(4096);
@@ -122,7 +96,7 @@ fn relay(client: DuplexStream, trailer: &'static [u8]) -> DuplexStream {
 }
 
 async fn subscribe(scheme: &str, ending: Ending) -> (Client, Peer, Wire, Subscription) {
-    let (client_tls, acceptor) = tls();
+    let (client_tls, acceptor) = tls(false);
     let config = Config::new(format!("{scheme}://broker.test").parse().unwrap()).tls(client_tls);
     let (config, mut peer) = Peer::attach(config.heart_beat(HeartBeat::NONE).receipts(false));
     let trailer: &[u8] = if ending == Ending::Garbage { &[0xff; 64] } else { &[] };

@@ -86,7 +86,7 @@ async fn subscribe_headers_are_computed_for_each_session() {
     let count = AtomicU32::new(0);
     let offset = move || vec![("offset".into(), count.fetch_add(1, Ordering::Relaxed).to_string())];
     let subscribe = client.subscribe("/a").header("offset", "fixed").headers_from(offset);
-    let (_stream, frame) = tokio::join!(within_a_second(subscribe), connection.confirm());
+    let (_stream, frame) = connection.confirm_call(subscribe).await;
     assert_eq!(header(&frame, "offset"), Some("0"));
     drop(connection);
     assert_eq!(header(&peer.accept().await.frame().await, "offset"), Some("1"));

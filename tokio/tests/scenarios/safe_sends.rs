@@ -1,6 +1,5 @@
 //! What the client adds to a SEND, or refuses, so that a confirmed message is kept.
 
-use core::future::IntoFuture;
 use core::pin::pin;
 
 use stomp_tokio::{Config, Error, Profile, SendError, Undeliverable};
@@ -8,11 +7,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::acknowledgements::confirm_all;
 use crate::peer::{
-    ACTIVEMQ, ARTEMIS, Peer, RABBITMQ, assert_pending, config, header, secs, start_as,
-    within_a_second,
+    ACTIVEMQ, ARTEMIS, Peer, RABBITMQ, STOMP_BROKER, assert_pending, config, header, secs,
+    start_as, within_a_second,
 };
-
-const STOMP_BROKER: &str = "server:stomp-broker/0\n";
 
 fn spring() -> Config {
     config().profile(Profile::Spring)

@@ -61,7 +61,7 @@ async fn error_is_ambiguous_while_an_earlier_frame_without_a_receipt_is_unconfir
         client.send("/a").no_receipt().await.unwrap();
         connection.frame().await;
         if is_confirmed {
-            tokio::join!(within_a_second(client.send("/b")), connection.confirm()).0.unwrap();
+            connection.confirm_call(client.send("/b")).await.0.unwrap();
         }
         let receipt = client.send("/c").start().await;
         connection.frame().await;
@@ -196,10 +196,10 @@ async fn disconnect_waits_for_pending_receipts_within_its_timeout() {
 #[tokio::test(start_paused = true)]
 async fn cancelled_send_does_not_delay_disconnect() {
     let (client, _peer, mut connection) = start(config()).await;
-    tokio::join!(within_a_second(client.send("/a")), connection.confirm()).0.unwrap();
+    connection.confirm_call(client.send("/a")).await.0.unwrap();
     assert_pending(client.send("/a")).await;
     connection.frame().await;
-    let ((), frame) = tokio::join!(within_a_second(client.disconnect()), connection.confirm());
+    let ((), frame) = connection.confirm_call(client.disconnect()).await;
     assert!(frame.starts_with("DISCONNECT"));
 }
 
@@ -260,7 +260,7 @@ async fn receipt_timeout_fails_only_its_message() {
     let (client, _peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
     assert_eq!(client.send("/a").await, Err(SendError::TimedOut));
     connection.frame().await;
-    assert_eq!(tokio::join!(within_a_second(client.send("/b")), connection.confirm()).0, Ok(()));
+    assert_eq!(connection.confirm_call(client.send("/b")).await.0, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -107,15 +107,14 @@ async fn rabbitmq_error_after_unsubscribe_is_not_fatal() {
 async fn id_prefetch_and_the_headers_of_unsubscribe_reach_the_broker() {
     let (client, _peer, mut connection) = start(config()).await;
     let subscribe = client.subscribe("/topic/a").id("2").prefetch(7);
-    let (durable, frame) = tokio::join!(within_a_second(subscribe), connection.confirm());
+    let (durable, frame) = connection.confirm_call(subscribe).await;
     let values = ["id", "prefetch-count", "activemq.prefetchSize"].map(|name| header(&frame, name));
     assert_eq!(values, ["2", "7", "7"].map(Some));
     assert!(matches!(client.subscribe("/b").id("2").await, Err(Error::Refused(_))));
-    let (_other, frame) =
-        tokio::join!(within_a_second(client.subscribe("/b")), connection.confirm());
+    let (_other, frame) = connection.confirm_call(client.subscribe("/b")).await;
     assert_eq!(header(&frame, "id"), Some("3"));
     let unsubscribe = durable.unwrap().unsubscribe_with(&[("durable", "true")]);
-    let (ended, frame) = tokio::join!(within_a_second(unsubscribe), connection.confirm());
+    let (ended, frame) = connection.confirm_call(unsubscribe).await;
     assert!(ended.is_ok() && frame.starts_with("UNSUBSCRIBE\nid:2\ndurable:true\n"), "{frame}");
     assert_eq!(connection.frame().await, "");
 }
@@ -381,7 +380,7 @@ async fn generated_id_avoids_the_id_of_an_unconfirmed_unsubscribe() {
     let (client, _peer, mut connection) = start(config()).await;
     drop(connection.confirm_subscribe(client.subscribe("/a").id("2")).await);
     connection.frame().await;
-    let (_new, frame) = tokio::join!(within_a_second(client.subscribe("/b")), connection.confirm());
+    let (_new, frame) = connection.confirm_call(client.subscribe("/b")).await;
     assert_eq!(header(&frame, "id"), Some("3"));
 }
 
@@ -442,8 +441,8 @@ async fn assert_reused_id_gets_no_late_message(server: &str) {
     let (mut jobs, mut old_id) =
         (connection.confirm_subscribe(subscribe()).await, "jobs".to_owned());
     for _ in 0..2 {
-        tokio::join!(within_a_second(jobs.unsubscribe()), connection.confirm()).0.unwrap();
-        let (new, frame) = tokio::join!(within_a_second(subscribe()), connection.confirm());
+        connection.confirm_call(jobs.unsubscribe()).await.0.unwrap();
+        let (new, frame) = connection.confirm_call(subscribe()).await;
         let id = header(&frame, "id").unwrap();
         connection.deliver("jobs", "old").await;
         connection.deliver(&old_id, "old").await;

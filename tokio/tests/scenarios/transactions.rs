@@ -5,9 +5,10 @@ use core::pin::pin;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::{AckMode, Client, Error, Transaction};
 
-use crate::acknowledgements::{confirm_all, start_with, three_jobs};
+use crate::acknowledgements::{confirm_all, three_jobs};
 use crate::peer::{
-    Connection, RABBITMQ, assert_pending, config, header, secs, start, start_as, within_a_second,
+    ACTIVEMQ, ARTEMIS, Connection, RABBITMQ, STOMP_BROKER, assert_pending, config, header, secs,
+    start, start_as, within_a_second,
 };
 
 const MODE: AckMode = AckMode::ClientIndividual;
@@ -80,7 +81,7 @@ async fn commit_does_not_wait_for_a_message_without_a_receipt() {
     let (transaction, _) = begin_with_sends(&client, &mut connection, 0).await;
     transaction.send("/app/a").receipt(false).await.unwrap();
     assert_eq!(header(&connection.frame().await, "receipt"), None);
-    assert_eq!(tokio::join!(within_a_second(transaction.commit()), connection.confirm()).0, Ok(()));
+    assert_eq!(connection.confirm_call(transaction.commit()).await.0, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -122,10 +123,10 @@ async fn held_acks_are_written_only_with_commit() {
 #[tokio::test(start_paused = true)]
 async fn nack_of_a_covered_message_is_never_lost_to_a_commit() {
     for (server, result, frames) in [
-        ("RabbitMQ/4", Err(Error::Stale), "BEGIN ABORT NACK:a"),
-        ("ActiveMQ/5", Err(Error::Stale), "BEGIN ACK:b ABORT NACK:a"),
+        (RABBITMQ, Err(Error::Stale), "BEGIN ABORT NACK:a"),
+        (ACTIVEMQ, Err(Error::Stale), "BEGIN ACK:b ABORT NACK:a"),
     ] {
-        let (client, mut connection) = start_with(server).await;
+        let (client, _peer, mut connection) = start_as(config(), server).await;
         let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         let transaction = client.begin().await.unwrap();
         transaction.ack(&b).await.unwrap();
@@ -138,12 +139,12 @@ async fn nack_of_a_covered_message_is_never_lost_to_a_commit() {
 #[tokio::test(start_paused = true)]
 async fn commit_after_unsubscribe_fails_only_if_a_late_ack_would_fail() {
     for (server, is_dropped, result, frames) in [
-        ("ActiveMQ/5", true, Ok(()), "BEGIN ACK:a COMMIT UNSUBSCRIBE:1"),
-        ("ActiveMQ/5", false, Err(Error::Stale), "BEGIN ACK:a UNSUBSCRIBE:1 ABORT"),
-        ("RabbitMQ/4", false, Ok(()), "BEGIN ACK:a UNSUBSCRIBE:1 COMMIT"),
-        ("ActiveMQ-Artemis/2", false, Ok(()), "BEGIN COMMIT ACK:a UNSUBSCRIBE:1"),
+        (ACTIVEMQ, true, Ok(()), "BEGIN ACK:a COMMIT UNSUBSCRIBE:1"),
+        (ACTIVEMQ, false, Err(Error::Stale), "BEGIN ACK:a UNSUBSCRIBE:1 ABORT"),
+        (RABBITMQ, false, Ok(()), "BEGIN ACK:a UNSUBSCRIBE:1 COMMIT"),
+        (ARTEMIS, false, Ok(()), "BEGIN COMMIT ACK:a UNSUBSCRIBE:1"),
     ] {
-        let (client, mut connection) = start_with(server).await;
+        let (client, _peer, mut connection) = start_as(config(), server).await;
         let (jobs, [a, ..]) = three_jobs(&client, &mut connection, MODE).await;
         let work = async {
             let transaction = client.begin().await?;
@@ -171,11 +172,11 @@ async fn transaction_refuses_a_message_of_another_client() {
 #[tokio::test(start_paused = true)]
 async fn commit_fails_where_a_later_cumulative_ack_has_consumed_its_message() {
     for (server, result, frames) in [
-        ("RabbitMQ/4", Ok(()), "BEGIN ACK:b ACK:a COMMIT"),
-        ("ActiveMQ/5", Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT"),
-        ("stomp-broker/0", Ok(()), "BEGIN ACK:a ACK:b COMMIT"),
+        (RABBITMQ, Ok(()), "BEGIN ACK:b ACK:a COMMIT"),
+        (ACTIVEMQ, Err(Error::Stale), "BEGIN ACK:a ACK:b ABORT"),
+        (STOMP_BROKER, Ok(()), "BEGIN ACK:a ACK:b COMMIT"),
     ] {
-        let (client, mut connection) = start_with(server).await;
+        let (client, _peer, mut connection) = start_as(config(), server).await;
         let (_jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         let transaction = client.begin().await.unwrap();
         transaction.ack(&a).await.unwrap();
@@ -188,11 +189,11 @@ async fn commit_fails_where_a_later_cumulative_ack_has_consumed_its_message() {
 #[tokio::test(start_paused = true)]
 async fn nack_of_a_message_in_a_transaction_precedes_a_later_cumulative_ack() {
     for (server, frames) in [
-        ("RabbitMQ/4", "BEGIN ABORT NACK:a ACK:b"),
-        ("ActiveMQ/5", "BEGIN ACK:a ABORT NACK:a ACK:b"),
-        ("stomp-broker/0", "BEGIN ACK:a ABORT NACK:a ACK:b"),
+        (RABBITMQ, "BEGIN ABORT NACK:a ACK:b"),
+        (ACTIVEMQ, "BEGIN ACK:a ABORT NACK:a ACK:b"),
+        (STOMP_BROKER, "BEGIN ACK:a ABORT NACK:a ACK:b"),
     ] {
-        let (client, mut connection) = start_with(server).await;
+        let (client, _peer, mut connection) = start_as(config(), server).await;
         let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         let transaction = client.begin().await.unwrap();
         transaction.ack(&a).await.unwrap();
@@ -272,7 +273,7 @@ async fn transaction_does_not_continue_in_the_next_session() {
     let transaction = client.begin().await.unwrap();
     drop(connection);
     let mut connection = peer.accept().await;
-    tokio::join!(within_a_second(client.send("/a")), connection.confirm()).0.unwrap();
+    connection.confirm_call(client.send("/a")).await.0.unwrap();
     assert_eq!(within_a_second(transaction.send("/a")).await, Err(Error::ConnectionLost));
     assert_eq!(within_a_second(transaction.commit()).await, Err(Error::ConnectionLost));
     assert_eq!(connection.frame().await, "");

@@ -18,7 +18,7 @@ use crate::peer::{Peer, header, within_a_second};
 
 /// Returns a client configuration and a server for the name `broker.test`.
 #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
-fn tls(wants_client_certificate: bool) -> (Arc<ClientConfig>, TlsAcceptor) {
+pub(crate) fn tls(wants_client_certificate: bool) -> (Arc<ClientConfig>, TlsAcceptor) {
     // With the feature `tls`, rustls has two providers and selects neither.
     drop(tokio_rustls::rustls::crypto::ring::default_provider().install_default());
     let identity = rcgen::generate_simple_self_signed(["broker.test".to_owned()]).unwrap();

@@ -7,13 +7,12 @@
 #[path = "../../examples/worker.rs"]
 mod worker;
 
-use core::future::IntoFuture;
 use core::time::Duration;
 
 use stomp_tokio::{Backoff, Client, Config, Error, Resend, SendError};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{Connection, Peer, config, run_until_idle, secs, start, within_a_second};
+use crate::peer::{Connection, Peer, config, run_until_idle, secs, start};
 use crate::relay::{DEAD_ADDRESS, POISON, Relay};
 
 const ROUND_TRIP: Duration = Duration::from_millis(2);
@@ -178,7 +177,7 @@ async fn lost_session_count_survives_timeouts_and_restarts_after_unknown() {
 async fn lost_session_count_restarts_when_a_message_is_confirmed() {
     let mut script = Script::start().await;
     assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
-    tokio::join!(within_a_second(script.client.send("/b")), script.connection.confirm()).0.unwrap();
+    script.connection.confirm_call(script.client.send("/b")).await.0.unwrap();
     assert_eq!(script.send_and_cut(4).await, TIMED_OUT);
 }
 

@@ -1,17 +1,16 @@
 //! A waiting reader is woken once after each turn of the connection task that brings it messages,
 //! however that turn ends. Only a later receipt or reply wakes it earlier.
 
-use core::future::{IntoFuture, ready};
-use core::pin::Pin;
+use core::future::ready;
 use core::task::{Context, Poll, Waker};
-use std::io;
 use std::sync::{Arc, Mutex, mpsc};
 use std::task::Wake;
 
 use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::{Client, EndReason, Status, Subscription};
-use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream, WriteHalf};
+use tokio::io::{AsyncWriteExt, DuplexStream};
 
+use crate::batching::InspectWriter;
 use crate::peer::{config, header, run_until_idle, secs, start};
 
 /// Takes all messages as soon as it is woken, like a thread that preempts the connection task.
@@ -71,33 +70,15 @@ async fn subscribe(client: &Client) -> Subscription {
 async fn connect_over_large_pipe() -> (Client, DuplexStream) {
     let (near, mut far) = tokio::io::duplex(1 << 20);
     let (input, output) = tokio::io::split(near);
-    let stream = Mutex::new(Some(tokio::io::join(input, PanickingWriter(output))));
+    let output = InspectWriter(output, |bytes: &[u8]| {
+        assert!(!String::from_utf8_lossy(bytes).contains("panic"), "the test asked for a panic");
+    });
+    let stream = Mutex::new(Some(tokio::io::join(input, output)));
     let open = move |_| ready(Ok(stream.lock().unwrap().take().unwrap()));
     let client = config().max_pending(1).connector(open).connect_in_background();
     run_until_idle().await;
     far.write_all(b"CONNECTED\nversion:1.2\n\n\0").await.unwrap();
     (client, far)
-}
-
-struct PanickingWriter(WriteHalf<DuplexStream>);
-
-impl AsyncWrite for PanickingWriter {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        assert!(!String::from_utf8_lossy(bytes).contains("panic"), "the test asked for a panic");
-        Pin::new(&mut self.0).poll_write(context, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
-    }
 }
 
 #[tokio::test(start_paused = true)]
