@@ -113,11 +113,9 @@ fn unsubscribing_from_a_stream_or_a_topic_keeps_the_session() {
             let client = f.client().await;
             let subscribe = client.subscribe(&destination).ack_mode(ClientIndividual).prefetch(10);
             let mut jobs = subscribe.await.unwrap();
-            let before = client.stats().await.unwrap().frames_received;
+            let before = frames_received(&client).await;
             fill(&client, &destination, 0..5).await;
-            while client.stats().await.unwrap().frames_received < before + 10 {
-                sleep(QUIET / 30).await;
-            }
+            wait_for_frames(&client, before + 10).await;
             f.next(&mut jobs).await?;
             jobs.unsubscribe().await.unwrap();
             sleep(QUIET).await;

@@ -3,12 +3,14 @@
 use core::time::Duration;
 use std::io::ErrorKind;
 
+use stomp_tokio::proto::Version;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, ConnectError, HeartBeat, SendError};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
+use tokio::io::AsyncReadExt;
 use tokio::time::sleep;
 
-use crate::fixture::{QUIET, ensure, ensure_no_message, ensure_one_session, fill};
+use crate::fixture::{Fixture, QUIET, ensure, ensure_no_message, ensure_one_session, fill};
+use crate::raw::RawSession;
 use crate::runner::{run_only, run_over_tcp};
 use crate::server::Server::{ActiveMq, RabbitMq, Testing};
 
@@ -25,38 +27,23 @@ impl BadAck {
     const ALL: [Self; 3] = [Self::Repeated, Self::Covered, Self::Late];
 
     /// Uses raw frames, because the client never writes such an ACK. The queue needs two messages.
-    async fn is_refused(self, stream: DuplexStream, queue: &str) -> bool {
-        let mut wire = BufReader::new(stream);
-        exchange(
-            &mut wire,
-            "CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0",
-        )
-        .await;
-        let subscribe = format!("SUBSCRIBE\nid:1\ndestination:{queue}\nack:client\n\n\0");
-        let messages = [exchange(&mut wire, &subscribe).await, exchange(&mut wire, "").await];
-        let [first, second] = messages
-            .each_ref()
-            .map(|message| message.lines().find_map(|line| line.strip_prefix("ack:")).unwrap());
+    async fn is_refused(self, f: &Fixture) -> bool {
+        let mut session = RawSession::connect(f, Version::V1_2).await;
+        session.write(&format!("SUBSCRIBE\nid:1\ndestination:{}\nack:client", f.queue), "").await;
+        let [first, second] = [session.next_job().await, session.next_job().await];
         let before = match self {
-            Self::Repeated => format!("ACK\nid:{first}"),
-            Self::Covered => format!("ACK\nid:{second}"),
+            Self::Repeated => format!("ACK\n{first}"),
+            Self::Covered => format!("ACK\n{second}"),
             Self::Late => "UNSUBSCRIBE\nid:1".to_owned(),
         };
-        let answer = exchange(&mut wire, &format!("{before}\nreceipt:1\n\n\0")).await;
-        assert!(answer.starts_with("RECEIPT"), "{answer}");
-        // RabbitMQ confirms an ACK before it checks it, so ask for the receipt of a later SEND.
-        let frames =
-            format!("ACK\nid:{first}\n\n\0SEND\ndestination:{queue}-other\nreceipt:2\n\n\0");
-        !exchange(&mut wire, &frames).await.starts_with("RECEIPT")
-    }
-}
+        session.confirm(&before).await;
 
-/// Writes frames and returns the server's next frame, which is empty if it closes the connection.
-async fn exchange(wire: &mut BufReader<DuplexStream>, frames: &str) -> String {
-    wire.write_all(frames.as_bytes()).await.unwrap();
-    let mut frame = Vec::new();
-    wire.read_until(0, &mut frame).await.unwrap();
-    String::from_utf8_lossy(&frame).trim_start().to_owned()
+        // RabbitMQ confirms an ACK before it checks it, so ask for the receipt of a later SEND.
+        session
+            .write(&format!("ACK\n{first}\n\n\0SEND\ndestination:{}\nreceipt:2", f.results), "")
+            .await;
+        session.wait_for(|_| true).await.is_none_or(|frame| !frame.starts_with("RECEIPT"))
+    }
 }
 
 #[test]
@@ -69,8 +56,7 @@ fn strict_and_real_brokers_refuse_bad_acks() {
         };
         run_over_tcp(servers, async |f| {
             fill(&f.client().await, &f.queue, 0..2).await;
-            let stream = f.network.clone().open().await.unwrap();
-            ensure(ack.is_refused(stream, &f.queue).await, "the ACK was accepted", ack)
+            ensure(ack.is_refused(f).await, "the ACK was accepted", ack)
         });
     }
 }
