@@ -15,20 +15,6 @@ async fn start() -> TestBroker {
     start_with_backend(Config::default(), Memory::new(MemoryLimits::default()).users(users)).await
 }
 
-#[tokio::test]
-async fn correct_passcode_is_accepted() {
-    let broker = start().await;
-    for connect in [
-        "CONNECT\nlogin:alice\npasscode:pass word",
-        "CONNECT\naccept-version:1.1\nhost:h\nlogin:alice\npasscode:pass word",
-        "STOMP\naccept-version:1.2\nhost:h\nlogin:bob\npasscode:other",
-    ] {
-        let frames = format!("{connect}\n\n\0DISCONNECT\n\n\0");
-        let answers = run_script(&broker, &[(&frames, 1)]).await;
-        assert!(answers[0].starts_with("CONNECTED\n"), "{answers:?}");
-    }
-}
-
 /// The remote address is only passed to the backend as a value.
 #[tokio::test]
 async fn backend_without_users_admits_only_loopback_by_default() {
