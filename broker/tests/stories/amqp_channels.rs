@@ -7,9 +7,9 @@ use stomp_broker::backend::{Amqp, HostHeader};
 
 use crate::admin::connections;
 use crate::amqp::{rabbitmqctl, start, uri};
-use crate::amqp_promises::{connected, declare, receive_acks, send_jobs, subscribe_frame, text};
+use crate::amqp_promises::{declare, receive_acks, send_jobs, subscribe_frame, text};
 use crate::amqp_refused_subscribe::{RESUME, STALL};
-use crate::amqp_stalls::{next_jobs, quorum_worker};
+use crate::amqp_stalls::{assert_no_job_is_left, next_jobs, quorum_worker};
 use crate::ended_subscriptions::{UNSUBSCRIBE, receive_one, settle, subscribe};
 use crate::support::{TestBroker, Wire, delete_queues, header, start_with_backend, within};
 
@@ -131,13 +131,6 @@ async fn limit_for_a_user_or_a_node_is_named_and_channel_max_avoids_it() {
         assert!(error.contains("set channel_max"), "{error}");
         assert_eq!(next_jobs(&broker, 1).await, [0]);
     }
-}
-
-/// Sends one more job to the queue `a`, and checks that no other comes before it.
-async fn assert_no_job_is_left(broker: &TestBroker) {
-    let send = "SEND\ndestination:/amq/queue/a\nn:999\nreceipt:r\n\n\0";
-    connected(broker).await.request(send).await;
-    assert_eq!(next_jobs(broker, 1).await, [999]);
 }
 
 /// Closing the channel at its last ACK would drop those that RabbitMQ delays for the queue.

@@ -1,10 +1,7 @@
 //! What happens in RabbitMQ to the messages that a session keeps after UNSUBSCRIBE has deleted their
 //! queue.
 
-use stomp_proto::client::SubscribeRequest;
-
 use crate::amqp::start;
-use crate::amqp_promises::connected;
 use crate::ended_subscriptions::{
     UNSUBSCRIBE, receive_many, receive_one, settle, subscribe, unacknowledged,
 };
@@ -23,7 +20,7 @@ async fn disconnect(mut wire: Wire) {
 #[ignore = "needs RabbitMQ"]
 async fn late_settlement_spares_the_subscription_that_reuses_the_id() {
     let broker = start().await;
-    let mut wire = connected(&broker).await;
+    let mut wire = broker.session().await;
     let older = receive_many(&mut wire, 1, 2).await;
     let kept = receive_many(&mut wire, 0, MANY).await;
     wire.request(UNSUBSCRIBE).await;
@@ -44,7 +41,7 @@ async fn late_settlement_spares_the_subscription_that_reuses_the_id() {
 async fn unacknowledged_jobs_survive_the_end_of_a_topic_subscription() {
     for kind in ["classic", "quorum"] {
         let broker = start().await;
-        let mut wire = connected(&broker).await;
+        let mut wire = broker.session().await;
         let kept = receive_many(&mut wire, 0, MANY).await;
         wire.request(&subscribe(
             1,
@@ -65,8 +62,7 @@ async fn unacknowledged_jobs_survive_the_end_of_a_topic_subscription() {
         assert_eq!(unacknowledged(&broker).await, 2, "{kind}");
         disconnect(wire).await;
 
-        let mut next = broker.client().await;
-        next.subscribe(SubscribeRequest::new("/amq/queue/a")).await;
+        let mut next = broker.subscriber("/amq/queue/a").await;
         assert_eq!(next.bodies(2).await, ["2", "4"], "{kind}");
         next.expect_silence().await;
         next.disconnect().await;
@@ -78,7 +74,7 @@ async fn unacknowledged_jobs_survive_the_end_of_a_topic_subscription() {
 async fn transaction_that_holds_messages_of_a_deleted_queue_commits_and_aborts() {
     for (end, first) in [("COMMIT", "inside"), ("ABORT", "after")] {
         let broker = start().await;
-        let mut wire = connected(&broker).await;
+        let mut wire = broker.session().await;
         let messages = receive_many(&mut wire, 0, MANY).await;
         wire.send("BEGIN\ntransaction:t\n\n\0").await;
         wire.send("SEND\ndestination:/queue/a\ntransaction:t\n\ninside\0").await;
@@ -99,7 +95,7 @@ async fn transaction_that_holds_messages_of_a_deleted_queue_commits_and_aborts()
 #[ignore = "needs RabbitMQ"]
 async fn session_that_acknowledges_newest_first_loses_no_send() {
     let broker = start().await;
-    let mut wire = connected(&broker).await;
+    let mut wire = broker.session().await;
     let ack = |message: &str| format!("ACK\nid:{}\n\n\0", header(message, "ack").unwrap());
     let mut messages = Vec::new();
     for id in 0..6 {
@@ -122,8 +118,7 @@ async fn session_that_acknowledges_newest_first_loses_no_send() {
     assert_eq!(unacknowledged(&broker).await, 0);
     wire.close().await;
 
-    let mut receiver = broker.client().await;
-    receiver.subscribe(SubscribeRequest::new("/queue/a")).await;
+    let mut receiver = broker.subscriber("/queue/a").await;
     assert_eq!(receiver.bodies(1).await, ["last"]);
     receiver.disconnect().await;
 }
@@ -136,7 +131,7 @@ async fn late_settlement_spares_a_new_queue_with_the_same_name() {
     for (headers, leaving) in [("x-queue-name:own\n", ""), (DURABLE, "durable:true\n")] {
         for (command, redelivered) in [("ACK", "true"), ("NACK", "false")] {
             let broker = start().await;
-            let mut wire = connected(&broker).await;
+            let mut wire = broker.session().await;
             let old = receive_one(&mut wire, "/topic/a", headers).await;
             let unsubscribe = format!("UNSUBSCRIBE\nid:0\n{leaving}receipt:r\n\n\0");
             wire.request(&unsubscribe).await;

@@ -8,7 +8,6 @@ use lapin::types::FieldTable;
 use tokio::time::{sleep, timeout};
 
 use crate::amqp::{amqp, rabbitmqctl, start};
-use crate::amqp_promises::connected;
 use crate::support::{QUIET, TestBroker, Wire, header, within};
 
 /// The headers by which the broker recognises the quorum queue.
@@ -23,7 +22,7 @@ const SUBSCRIPTIONS: usize = 90;
 async fn assert_short_sessions_keep_the_order(jobs: usize, headers: &str, ending: &str) {
     // Only the SUBSCRIBE can reveal the queue's type to the workers' broker.
     let (senders_broker, broker) = (start().await, start().await);
-    let mut sender = connected(&senders_broker).await;
+    let mut sender = senders_broker.session().await;
     // While the first of these arrives, the others are still in flight.
     let body = "x".repeat(500_000);
     for job in 0..jobs {
@@ -31,7 +30,7 @@ async fn assert_short_sessions_keep_the_order(jobs: usize, headers: &str, ending
     }
     let mut expected = 0;
     while expected < jobs {
-        let mut worker = connected(&broker).await;
+        let mut worker = broker.session().await;
         worker.send(&format!("SUBSCRIBE\nid:0\n{headers}\n\n\0")).await;
         let mut done = vec![worker.receive().await];
         if let Some(id) = header(&done[0], "ack") {
@@ -72,7 +71,7 @@ async fn prefetch_of_one_keeps_the_order_of_an_unrecognised_quorum_queue() {
 
 /// Returns a session whose subscriptions have each received one message, which drained the queue.
 async fn worker_on_drained_queue(broker: &TestBroker, mode: &str) -> Wire {
-    let mut worker = connected(broker).await;
+    let mut worker = broker.session().await;
     for id in 0..SUBSCRIPTIONS {
         worker.request(&format!("SUBSCRIBE\nid:{id}\n{QUORUM}\nack:{mode}\nreceipt:r\n\n\0")).await;
     }
@@ -119,7 +118,7 @@ async fn auto_subscription_leaves_a_drained_quorum_queue_without_a_wait() {
 
 async fn assert_unsubscribing_does_not_wait(queue: &str, jobs: usize) {
     let broker = start().await;
-    let mut worker = connected(&broker).await;
+    let mut worker = broker.session().await;
     within(async {
         for _ in 0..SUBSCRIPTIONS {
             worker.send(&format!("SUBSCRIBE\nid:0\n{queue}\n\n\0")).await;
@@ -137,7 +136,7 @@ async fn assert_unsubscribing_does_not_wait(queue: &str, jobs: usize) {
 #[ignore = "needs RabbitMQ"]
 async fn leaving_session_releases_a_classic_queue_before_it_waits_for_a_quorum_queue() {
     let broker = start().await;
-    let mut worker = connected(&broker).await;
+    let mut worker = broker.session().await;
     worker.request(&format!("SUBSCRIBE\nid:0\n{QUORUM}\nreceipt:r\n\n\0")).await;
     worker.request("SUBSCRIBE\nid:1\ndestination:/queue/b\nreceipt:r\n\n\0").await;
     let connection = amqp().await;

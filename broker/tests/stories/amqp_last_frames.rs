@@ -3,8 +3,8 @@
 use lapin::types::AMQPValue;
 
 use crate::amqp::{rabbitmqctl, start};
-use crate::amqp_promises::{connected, declare, send_jobs, subscribe_frame, text};
-use crate::amqp_stalls::{disconnect_during_stall, next_jobs, quorum_worker};
+use crate::amqp_promises::{declare, send_jobs, subscribe_frame, text};
+use crate::amqp_stalls::{assert_no_job_is_left, disconnect_during_stall, quorum_worker};
 use crate::markdown;
 use crate::support::{TestBroker, Wire, header};
 
@@ -87,7 +87,7 @@ async fn start_with_jobs(
     if is_recognised {
         // The broker recognises the queue by a redelivery.
         send_jobs(&broker, QUEUE, 1).await;
-        let mut worker = connected(&broker).await;
+        let mut worker = broker.session().await;
         worker.send(&subscribe_frame(0, QUEUE, Some(1))).await;
         let ack = ack_frame(&worker.receive().await);
         worker.send(&format!("N{ack}")).await;
@@ -101,16 +101,12 @@ async fn start_with_jobs(
 /// Returns the jobs that the standby gets after the active consumer has left with job 0.
 async fn jobs_of_standby(row: &Row, queue_type: (&str, bool), count: usize) -> Vec<usize> {
     let broker = start_with_jobs(queue_type, true, 5).await;
-    let mut active = connected(&broker).await;
+    let mut active = broker.session().await;
     row.subscribe(&mut active).await;
     let ack = ack_frame(&active.receive().await);
-    let mut standby = connected(&broker).await;
-    standby.request(&format!("SUBSCRIBE\nid:0\ndestination:{QUEUE}\nreceipt:r\n\n\0")).await;
+    let mut standby = broker.subscribed_session(QUEUE).await;
     row.finish(&mut active, &ack).await;
-    let mut jobs = Vec::new();
-    for _ in 0..count {
-        jobs.push(number(&standby.receive().await));
-    }
+    let jobs = standby.numbers(count).await;
     assert_eq!(standby.request("DISCONNECT\nreceipt:r\n\n\0").await, [""; 0], "{row:?}");
     jobs
 }
@@ -135,7 +131,7 @@ async fn workers_that_stay_connected_leave_every_later_job_to_the_other() {
     for row in Row::all("stay connected") {
         for queue_type in QUEUE_TYPES {
             let broker = start_with_jobs(queue_type, false, JOBS).await;
-            let mut workers = [connected(&broker).await, connected(&broker).await];
+            let mut workers = [broker.session().await, broker.session().await];
             for expected in 0..JOBS {
                 let worker = &mut workers[expected % 2];
                 row.subscribe(worker).await;
@@ -147,7 +143,7 @@ async fn workers_that_stay_connected_leave_every_later_job_to_the_other() {
             for mut worker in workers {
                 worker.request("DISCONNECT\nreceipt:r\n\n\0").await;
             }
-            assert_queue_is_empty(&broker).await;
+            assert_no_job_is_left(&broker).await;
         }
     }
 }
@@ -169,14 +165,7 @@ async fn stalled_quorum_queue_repeats_no_acknowledged_job() {
             let (worker, acks) = quorum_worker(&broker, prefetch, prefetch).await;
             set_soft_limit(32).await;
             disconnect_during_stall(worker, &row.frames(&acks.concat())).await;
-            assert_queue_is_empty(&broker).await;
+            assert_no_job_is_left(&broker).await;
         }
     }
-}
-
-/// A job that is still in the queue would come before a new one.
-async fn assert_queue_is_empty(broker: &TestBroker) {
-    let send = format!("SEND\ndestination:{QUEUE}\nn:999\nreceipt:r\n\n\0");
-    connected(broker).await.request(&send).await;
-    assert_eq!(next_jobs(broker, 1).await, [999]);
 }

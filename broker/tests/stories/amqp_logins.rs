@@ -1,7 +1,6 @@
 //! Logins to RabbitMQ.
 
 use stomp_broker::backend::{Amqp, Backend, Channel, Login, Notice, Wanted};
-use stomp_proto::Version;
 use stomp_proto::server::ErrorResponse;
 
 use crate::amqp::{start, uri};
@@ -45,8 +44,7 @@ async fn guest_is_limited_to_loopback_by_default() {
 #[ignore = "needs RabbitMQ"]
 async fn reply_queues_need_the_same_permissions_as_with_the_stomp_plugin() {
     let broker = start().await;
-    let mut service = broker.wire().await.connected(Version::V1_2).await;
-    service.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
+    let mut service = broker.subscribed_session("/queue/a").await;
     let mut asker = broker.wire().await;
     asker.send("CONNECT\nlogin:asker\npasscode:asker\n\n\0").await;
     asker.receive().await;

@@ -5,7 +5,7 @@ use lapin::options::QueueDeleteOptions;
 use lapin::types::AMQPValue;
 
 use crate::amqp::{amqp, start};
-use crate::amqp_promises::{connected, declare, receive_acks, send_jobs, subscribe_frame, text};
+use crate::amqp_promises::{declare, receive_acks, send_jobs, subscribe_frame, text};
 use crate::ended_subscriptions::{UNSUBSCRIBE, receive_one, settle};
 use crate::support::{TestBroker, Wire, header};
 
@@ -15,7 +15,7 @@ const DISCONNECT: &str = "DISCONNECT\nreceipt:r\n\n\0";
 /// Returns a worker that holds `count` jobs of the queue `c`, and their ACKs.
 async fn worker_with_jobs(broker: &TestBroker, count: usize) -> (Wire, Vec<String>) {
     send_jobs(broker, "/queue/c", count).await;
-    let mut worker = connected(broker).await;
+    let mut worker = broker.session().await;
     worker.send(&subscribe_frame(1, "/queue/c", Some(count))).await;
     let acks = receive_acks(&mut worker, count).await;
     (worker, acks)
@@ -23,7 +23,7 @@ async fn worker_with_jobs(broker: &TestBroker, count: usize) -> (Wire, Vec<Strin
 
 /// Checks that the next jobs in the queue `c` have these numbers.
 async fn assert_jobs_return(broker: &TestBroker, jobs: impl IntoIterator<Item = usize>) {
-    let mut next = connected(broker).await;
+    let mut next = broker.session().await;
     next.send("SUBSCRIBE\nid:0\ndestination:/queue/c\n\n\0").await;
     for job in jobs {
         assert_eq!(header(&next.receive().await, "n"), Some(&*job.to_string()));
@@ -112,8 +112,7 @@ async fn stalled_result_holds_back_the_ack_but_not_a_later_send() {
     let mut worker = quorum_sender(&broker).await;
     worker.send(&subscribe_frame(0, "/queue/c", Some(1))).await;
     let ack = receive_acks(&mut worker, 1).await.concat();
-    let mut observer = connected(&broker).await;
-    observer.request("SUBSCRIBE\nid:0\ndestination:/queue/b\nreceipt:r\n\n\0").await;
+    let mut observer = broker.subscribed_session("/queue/b").await;
 
     rabbitmqctl(STALL).await;
     let result = "SEND\ndestination:/amq/queue/a\n\n\0";

@@ -26,10 +26,7 @@ async fn rejected_job_becomes_a_dead_letter() {
         [(TO_B, "/queue/b", false), (TO_B, "/queue/b", true), (to_topic, "/topic/a", false)]
     {
         let broker = start().await;
-        let mut reader = broker.session().await;
-        reader
-            .request(&format!("SUBSCRIBE\nid:0\ndestination:{destination}\nreceipt:r\n\n\0"))
-            .await;
+        let mut reader = broker.subscribed_session(destination).await;
         let (mut worker, nack) = worker_with_job(&broker, arguments).await;
         let frames = if is_in_transaction {
             format!("BEGIN\ntransaction:t\n\n\0{nack}transaction:t\n\n\0COMMIT\ntransaction:t\n")

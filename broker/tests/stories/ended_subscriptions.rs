@@ -13,10 +13,6 @@ use crate::support::{
 
 pub(crate) const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0";
 
-async fn connect(broker: &TestBroker) -> Wire {
-    broker.wire().await.connected(Version::V1_2).await
-}
-
 pub(crate) fn subscribe(id: u32, destination: &str, headers: &str) -> String {
     format!("SUBSCRIBE\nid:{id}\ndestination:{destination}\nack:client\n{headers}receipt:r\n\n\0")
 }
@@ -47,7 +43,7 @@ async fn session_switches_topics_beyond_the_limit_of_subscriptions() {
     for scheme in [Scheme::Current, Scheme::Original] {
         let config = Config { scheme, ..Config::default() };
         let broker = start_in_memory(config, MemoryLimits::default()).await;
-        let mut wire = connect(&broker).await;
+        let mut wire = broker.session().await;
         for topic in 0..=Limits::SERVER.max_subscriptions {
             receive_one(&mut wire, &format!("/topic/{topic}"), "").await;
             wire.request(UNSUBSCRIBE).await;
@@ -75,7 +71,7 @@ async fn late_ack_of_a_freed_message_is_confirmed_and_settles_no_other() {
             assert_eq!(unacknowledged(&broker).await, 1, "{scheme:?} {version}");
             wire.request("DISCONNECT\nreceipt:r\n\n\0").await;
 
-            let mut next = connect(&broker).await;
+            let mut next = broker.session().await;
             next.request(&subscribe(0, "/queue/a", "")).await;
             assert_eq!(header(&next.receive().await, "redelivered"), Some("true"));
         }
@@ -85,7 +81,7 @@ async fn late_ack_of_a_freed_message_is_confirmed_and_settles_no_other() {
 #[tokio::test]
 async fn message_that_a_transaction_holds_is_freed_when_it_ends() {
     let broker = start().await;
-    let mut wire = connect(&broker).await;
+    let mut wire = broker.session().await;
     for end in ["COMMIT", "ABORT"] {
         let message = receive_one(&mut wire, "/topic/a", "").await;
         wire.send("BEGIN\ntransaction:t\n\n\0").await;
@@ -105,7 +101,7 @@ async fn queue_that_outlives_its_subscription_keeps_the_message() {
         ("/topic/a", "x-queue-name:own\nauto-delete:false\n"),
     ] {
         let broker = start().await;
-        let mut wire = connect(&broker).await;
+        let mut wire = broker.session().await;
         let message = receive_one(&mut wire, destination, headers).await;
         wire.request(UNSUBSCRIBE).await;
         wire.request(&settle("NACK", &message, "")).await;
@@ -119,7 +115,7 @@ async fn queue_that_outlives_its_subscription_keeps_the_message() {
 async fn generated_queue_keeps_the_message_for_a_second_consumer() {
     for is_same_session in [true, false] {
         let broker = start_in_memory(Config::default(), MemoryLimits::default()).await;
-        let mut wires = [connect(&broker).await, connect(&broker).await];
+        let mut wires = [broker.session().await, broker.session().await];
         let (second, headers) = if is_same_session { (0, "") } else { (1, "exclusive:false\n") };
         let message = receive_one(&mut wires[0], "/topic/a", headers).await;
         let page = get(&broker, "/queues").await;
@@ -132,7 +128,7 @@ async fn generated_queue_keeps_the_message_for_a_second_consumer() {
 }
 
 async fn assert_kept_until_ack(broker: &TestBroker, headers: &str) {
-    let mut wire = connect(broker).await;
+    let mut wire = broker.session().await;
     let message = receive_one(&mut wire, "/topic/a", headers).await;
     wire.request(UNSUBSCRIBE).await;
     assert_eq!(unacknowledged(broker).await, 1, "{headers}");
@@ -177,7 +173,7 @@ pub(crate) async fn receive_many(wire: &mut Wire, id: u32, count: usize) -> Vec<
 async fn messages_are_freed_however_many_the_session_holds() {
     for (own, others) in [(1, 10_000), (10_000, 0), (10_000, 1)] {
         let broker = start().await;
-        let mut wire = connect(&broker).await;
+        let mut wire = broker.session().await;
         receive_many(&mut wire, 1, others).await;
         let messages = receive_many(&mut wire, 0, own).await;
         wire.request(UNSUBSCRIBE).await;
@@ -193,7 +189,7 @@ async fn messages_are_freed_however_many_the_session_holds() {
 async fn send_after_unsubscribe_with_60000_messages_is_not_lost() {
     for commits in [true, false] {
         let broker = start().await;
-        let mut wire = connect(&broker).await;
+        let mut wire = broker.session().await;
         let messages = receive_many(&mut wire, 0, 60_000).await;
         wire.send("BEGIN\ntransaction:t\n\n\0").await;
         // The transaction holds the older half, so RabbitMQ would be slow to free the newer ones one by one.
@@ -207,7 +203,7 @@ async fn send_after_unsubscribe_with_60000_messages_is_not_lost() {
         }
         wire.close().await;
 
-        let mut receiver = connect(&broker).await;
+        let mut receiver = broker.session().await;
         receiver.request(&subscribe(0, "/queue/a", "")).await;
         assert!(receiver.receive().await.ends_with("\n\nlast"), "commits: {commits}");
         receiver.request("DISCONNECT\nreceipt:r\n\n\0").await;

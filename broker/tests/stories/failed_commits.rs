@@ -11,7 +11,7 @@ use stomp_broker::backend::MemoryLimits;
 use crate::admin::{connections, get};
 use crate::amqp::amqp;
 use crate::amqp_frame_max::start_with_frame_max;
-use crate::amqp_promises::{connected, declare, receive_acks, send_jobs, subscribe_frame, text};
+use crate::amqp_promises::{declare, receive_acks, send_jobs, subscribe_frame, text};
 use crate::support::{TestBroker, Wire, advance_clock, header, start_in_memory, within};
 
 const JOBS: &str = "/amq/queue/a";
@@ -32,11 +32,10 @@ struct Consumers {
 
 impl Consumers {
     async fn subscribe(broker: &TestBroker) -> Self {
-        let mut worker = connected(broker).await;
+        let mut worker = broker.session().await;
         worker.send(&subscribe_frame(0, JOBS, Some(HELD))).await;
         let acks = receive_acks(&mut worker, HELD).await;
-        let mut standby = connected(broker).await;
-        standby.request(&format!("SUBSCRIBE\nid:0\ndestination:{JOBS}\nreceipt:r\n\n\0")).await;
+        let mut standby = broker.subscribed_session(JOBS).await;
         Self { worker, acks, standby }
     }
 
@@ -54,10 +53,7 @@ impl Consumers {
     async fn redelivered_after(mut self, message: &str, count: usize) -> Vec<usize> {
         let error = self.worker.receive().await;
         assert_eq!(header(&error, "message"), Some(message), "{error}");
-        let mut numbers = Vec::new();
-        for _ in 0..count {
-            numbers.push(header(&self.standby.receive().await, "n").unwrap().parse().unwrap());
-        }
+        let numbers = self.standby.numbers(count).await;
         self.standby.request("DISCONNECT\nreceipt:r\n\n\0").await;
         numbers
     }
@@ -75,7 +71,7 @@ async fn start_with_full_queue() -> TestBroker {
     let broker = start_in_memory(Config::default(), limits).await;
     send_jobs(&broker, "/queue/a", HELD).await;
     let fill = format!("SEND\ndestination:/queue/b\nreceipt:r\n\n{}\0", "x".repeat(max_queue_len));
-    connected(&broker).await.request(&fill).await;
+    broker.session().await.request(&fill).await;
     broker
 }
 
@@ -114,7 +110,7 @@ async fn commit_that_is_refused_after_waiting_redelivers_in_order() {
     consumers.commit(&["/queue/b", "/queue/c"]).await;
     wait_for_the_waiting_commit(&broker).await;
     // This takes the last queue, and then makes space in the full one.
-    let mut other = connected(&broker).await;
+    let mut other = broker.session().await;
     other.send("SEND\ndestination:/queue/d\n\n\0SUBSCRIBE\nid:0\ndestination:/queue/b\n\n\0").await;
     assert_eq!(consumers.redelivered_after("resource_error", HELD).await, in_order(HELD));
 }
@@ -154,7 +150,7 @@ async fn failed_commit_redelivers_in_order_from_classic_and_quorum_queues() {
                 declare(&[("x-queue-type", text(kind)), single]).await;
                 send_jobs(&broker, JOBS, jobs).await;
                 // The broker recognises a quorum queue by this redelivery.
-                let mut earlier = connected(&broker).await;
+                let mut earlier = broker.session().await;
                 earlier.send(&subscribe_frame(0, JOBS, Some(1))).await;
                 earlier.receive().await;
                 earlier.request("DISCONNECT\nreceipt:r\n\n\0").await;
@@ -176,7 +172,7 @@ async fn auto_messages_that_arrive_during_a_failed_commit_are_not_redelivered() 
     send_jobs(&broker, "/queue/a", 300).await;
     let subscribe = format!("SUBSCRIBE\nid:0\ndestination:{JOBS}\n\n\0");
     let sends = "SEND\ndestination:/amq/queue/b\ntransaction:t\n\n\0".repeat(2);
-    let mut worker = connected(&broker).await;
+    let mut worker = broker.session().await;
     let transaction = format!("BEGIN\ntransaction:t\n\n\0{sends}COMMIT\ntransaction:t\n\n\0");
     worker.send(&format!("{subscribe}{transaction}")).await;
     let mut frames = worker.receive_to_end().await;
@@ -184,7 +180,7 @@ async fn auto_messages_that_arrive_during_a_failed_commit_are_not_redelivered() 
     drop(worker);
     within(async { while !connections(&broker).await.is_empty() {} }).await;
 
-    let mut next = connected(&broker).await;
+    let mut next = broker.session().await;
     next.send(&subscribe).await;
     assert_eq!(header(&next.receive().await, "n"), Some(&*frames.len().to_string()));
 }

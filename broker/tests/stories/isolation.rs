@@ -18,7 +18,6 @@ use futures_util::FutureExt;
 use futures_util::future::join_all;
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
-use stomp_proto::Version;
 use tokio::time::sleep;
 use tokio::{join, select};
 
@@ -35,12 +34,8 @@ const DELETED_QUEUE_RACE: &str = "failed to deliver message: {not_found";
 /// The topic and body length of each message of each burst.
 type Script = Vec<Vec<(&'static str, usize)>>;
 
-async fn connect(broker: &TestBroker) -> Wire {
-    broker.wire().await.connected(Version::V1_2).await
-}
-
 async fn subscribe(broker: &TestBroker, destination: &str, ack: &str) -> Wire {
-    let mut wire = connect(broker).await;
+    let mut wire = broker.session().await;
     wire.request(&format!(
         "SUBSCRIBE\nid:0\ndestination:{destination}\nack:{ack}\nreceipt:r\n\n\0"
     ))
@@ -115,7 +110,7 @@ async fn run_seed(seed: u64, is_in_memory: bool) -> thread::Result<()> {
 
 /// Fills almost half of the 16 MiB limit with messages that nobody consumes.
 async fn fill_memory(broker: &TestBroker) {
-    let mut filler = connect(broker).await;
+    let mut filler = broker.session().await;
     let len = (1 << 20) - 1000;
     for queue in 0..8 {
         let head = format!("SEND\ndestination:/queue/{queue}\nreceipt:r\ncontent-length:{len}");
@@ -144,7 +139,7 @@ async fn run_traffic(broker: &TestBroker, seed: u64) {
 }
 
 async fn send(broker: &TestBroker, id: usize, script: &Script, seed: u64) {
-    let mut wire = connect(broker).await;
+    let mut wire = broker.session().await;
     let mut sequence = 0..;
     for (round, burst) in script.iter().enumerate() {
         let mut frames = String::new();
@@ -194,7 +189,7 @@ async fn connect_and_drop(broker: &TestBroker, mut rng: Rng) {
             "SUBSCRIBE\nid:0\ndestination:/queue/service\nack:client",
             "SEND\ndestination:/queue/service\nreply-to:/temp-queue/r\nn:0",
         ]);
-        connect(broker).await.request(&format!("{}\nreceipt:r\n\n\0", request.unwrap())).await;
+        broker.session().await.request(&format!("{}\nreceipt:r\n\n\0", request.unwrap())).await;
     }
 }
 
@@ -248,7 +243,7 @@ async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscri
 /// Returns subscribers whose backlogs fill nearly half of 512 KiB. Each backlog is too small for a
 /// SEND to its own topic to trim it.
 async fn stall_near_the_limit(broker: &TestBroker) -> Vec<Wire> {
-    let (mut sender, mut stalled) = (connect(broker).await, Vec::new());
+    let (mut sender, mut stalled) = (broker.session().await, Vec::new());
     for topic in (0..16).map(|number| format!("/topic/{number}")) {
         stalled.push(subscribe(broker, &topic, "client\nprefetch-count:1").await);
         for len in [0, 7000, 7000] {
@@ -260,7 +255,7 @@ async fn stall_near_the_limit(broker: &TestBroker) -> Vec<Wire> {
 
 /// Sends jobs to one queue, or in transactions to several.
 async fn produce(broker: &TestBroker, queues: &[&str], mut rng: Rng) {
-    let mut wire = connect(broker).await;
+    let mut wire = broker.session().await;
     for n in 0..JOBS {
         let mut send = |queue: &&str, last_header: &str| {
             let head = format!("SEND\ndestination:{queue}\njob:{queue}-{}-{n}", queues.len());
@@ -278,7 +273,7 @@ async fn produce(broker: &TestBroker, queues: &[&str], mut rng: Rng) {
 
 /// Sends each new job back to its queue, and records it when it returns.
 async fn work(broker: &TestBroker, queue: &str, done: &RefCell<BTreeSet<String>>, mut rng: Rng) {
-    let mut wire = connect(broker).await;
+    let mut wire = broker.session().await;
     let mode = format!("ack:client-individual\nprefetch-count:{}", rng.usize(1..4));
     wire.send(&format!("SUBSCRIBE\nid:0\ndestination:{queue}\n{mode}\n\n\0")).await;
     loop {
@@ -320,7 +315,7 @@ fn job(header: &str) -> String {
 }
 
 async fn subscribe_to_jobs(broker: &TestBroker, prefetch: usize) -> Wire {
-    let mut wire = connect(broker).await;
+    let mut wire = broker.session().await;
     let mode = format!("ack:client-individual\nprefetch-count:{prefetch}");
     wire.send(&format!("SUBSCRIBE\nid:0\ndestination:/queue/a\n{mode}\n\n\0")).await;
     wire
@@ -361,7 +356,7 @@ async fn workers_that_send_several_follow_ups_finish_beside_a_waiting_producer()
             join_all(workers).await;
         };
         let produce = async {
-            let mut producer = connect(&broker).await;
+            let mut producer = broker.session().await;
             for count in &follow_ups {
                 producer.request(&job(&format!("follow-ups:{count}\nreceipt:r"))).await;
             }
@@ -396,7 +391,7 @@ async fn burst_larger_than_the_memory_reaches_every_subscriber() {
         let burst: Vec<_> = (0..COUNT)
             .map(|n| format!("SEND\ndestination:/topic/a\n{receipt}n:{n}\n\n\0"))
             .collect();
-        let mut sender = connect(&broker).await;
+        let mut sender = broker.session().await;
         if has_unread {
             sender.send("BEGIN\ntransaction:t\nreceipt:r\n\n\0").await;
             sender.wait_for_data().await;
@@ -437,7 +432,7 @@ async fn subscriber_that_acknowledges_slowly_does_not_slow_down_its_topic() {
     let broker = start_in_memory(Config::default(), limits).await;
     let mut slow = subscribe(&broker, "/topic/a", "client-individual").await;
     let mut quick = subscribe(&broker, "/topic/a", "client-individual").await;
-    let mut sender = connect(&broker).await;
+    let mut sender = broker.session().await;
     let acknowledge_slowly = async {
         for _ in 0..100 {
             let frame = slow.receive().await;

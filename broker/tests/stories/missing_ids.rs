@@ -1,14 +1,12 @@
 //! STOMP 1.2 subscriptions without an `id`.
 
-use stomp_proto::Version;
-
 use crate::support::{header, start};
 
 #[tokio::test]
 async fn subscription_without_id_works_in_every_ack_mode() {
     for (mode, oldest_left) in [("auto", "3"), ("client", "3"), ("client-individual", "1")] {
         let broker = start().await;
-        let mut wire = broker.wire().await.connected(Version::V1_2).await;
+        let mut wire = broker.session().await;
         wire.request(&format!("SUBSCRIBE\ndestination:/queue/a\nack:{mode}\nreceipt:r\n\n\0"))
             .await;
         wire.send("SEND\ndestination:/queue/a\nn:1\n\n\0SEND\ndestination:/amq/queue/a\nn:2\n\n\0")
@@ -25,7 +23,7 @@ async fn subscription_without_id_works_in_every_ack_mode() {
         assert!(wire.request("DISCONNECT\nreceipt:r\n\n\0").await.is_empty());
         wire.expect_end().await;
 
-        let mut next = broker.wire().await.connected(Version::V1_2).await;
+        let mut next = broker.session().await;
         next.request("SUBSCRIBE\ndestination:/queue/a\nreceipt:r\n\n\0").await;
         assert_eq!(header(&next.receive().await, "n"), Some(oldest_left), "{mode}");
         next.request("DISCONNECT\nreceipt:r\n\n\0").await;
@@ -36,7 +34,7 @@ async fn subscription_without_id_works_in_every_ack_mode() {
 async fn unsubscribe_by_destination_leaves_a_subscription_with_an_id() {
     const UNSUBSCRIBE: &str = "UNSUBSCRIBE\ndestination:/topic/a\nreceipt:r\n\n\0";
     let broker = start().await;
-    let mut wire = broker.wire().await.connected(Version::V1_2).await;
+    let mut wire = broker.session().await;
     for id in ["id:0\n", ""] {
         wire.request(&format!("SUBSCRIBE\n{id}destination:/topic/a\nreceipt:r\n\n\0")).await;
     }

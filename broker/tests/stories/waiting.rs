@@ -4,7 +4,6 @@ use core::time::Duration;
 
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
-use stomp_proto::Version;
 use tokio::time::sleep;
 use tokio_tungstenite::tungstenite::Message;
 
@@ -23,7 +22,7 @@ async fn start() -> (TestBroker, Wire) {
     let max_wait = Duration::from_secs(3600);
     let limits = MemoryLimits { max_queue_len: 10_000, max_wait, ..MemoryLimits::default() };
     let broker = start_in_memory(Config::default(), limits).await;
-    let mut other = broker.wire().await.connected(Version::V1_2).await;
+    let mut other = broker.session().await;
     other.send(&format!("{RESULT}\n{:10000}\0", "")).await;
     other.request("SEND\ndestination:/queue/jobs\nreceipt:r\n\nfirst\0").await;
     (broker, other)

@@ -60,8 +60,7 @@ async fn ack_works_in_every_version_and_mode() {
             wire.expect_end().await;
         }
     }
-    let mut wire = broker.wire().await.connected(Version::V1_2).await;
-    wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0").await;
+    let mut wire = broker.subscribed_session("/queue/a").await;
     let none = wire.request("SEND\ndestination:/topic/none\nreceipt:r\n\n\0").await;
     assert!(none.is_empty(), "{none:?}");
 }
@@ -70,7 +69,7 @@ async fn ack_works_in_every_version_and_mode() {
 #[tokio::test]
 async fn ack_on_1_2_requires_the_ack_id() {
     let broker = start().await;
-    let mut wire = broker.wire().await.connected(Version::V1_2).await;
+    let mut wire = broker.session().await;
     wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
     wire.send("SEND\ndestination:/queue/a\n\nx\0").await;
     let message = wire.receive().await;
