@@ -2,27 +2,17 @@
 
 #![cfg(unix)]
 
-use stomp_broker::Config;
-use stomp_broker::backend::{Amqp, HostHeader};
-
 use crate::admin::connections;
-use crate::amqp::{rabbitmqctl, start, uri};
+use crate::amqp::{rabbitmqctl, start, start_with_parameter};
 use crate::amqp_promises::{declare, receive_acks, send_jobs, subscribe_frame, text};
 use crate::amqp_refused_subscribe::{RESUME, STALL};
 use crate::amqp_stalls::{assert_no_job_is_left, next_jobs, quorum_worker};
 use crate::ended_subscriptions::{UNSUBSCRIBE, receive_one, settle, subscribe};
-use crate::support::{TestBroker, Wire, delete_queues, header, start_with_backend, within};
+use crate::support::{TestBroker, Wire, header, within};
 
 const DISCONNECT: &str = "DISCONNECT\nreceipt:r\n\n\0";
 /// Only the test's session logs in as this user, whom `tests/interop` creates.
 const USER: &str = "app";
-
-async fn start_with_channel_max(channel_max: u16) -> TestBroker {
-    within(delete_queues(&uri())).await;
-    let amqp = Amqp::new(&format!("{}?channel_max={channel_max}", uri())).unwrap();
-    let amqp = amqp.allow_anonymous(true).host_header(HostHeader::Ignored);
-    start_with_backend(Config::default(), amqp).await
-}
 
 async fn log_in(broker: &TestBroker) -> Wire {
     let mut wire = broker.wire().await;
@@ -79,7 +69,7 @@ async fn subscribe_and_commit(wire: &mut Wire, count: u32) {
 #[ignore = "needs RabbitMQ"]
 async fn subscriptions_beyond_channel_max_share_the_main_channel() {
     for channel_max in [2, 3, 8] {
-        let broker = start_with_channel_max(channel_max).await;
+        let broker = start_with_parameter(&format!("channel_max={channel_max}")).await;
         let mut wire = log_in(&broker).await;
         // These take no channel from the others.
         for id in ["first", "second"] {
@@ -88,7 +78,7 @@ async fn subscriptions_beyond_channel_max_share_the_main_channel() {
         }
         for _ in 0..2 {
             subscribe_and_commit(&mut wire, 10).await;
-            assert_channels(channel_max.into()).await;
+            assert_channels(channel_max).await;
             for id in 0..10 {
                 wire.request(&format!("UNSUBSCRIBE\nid:{id}\nreceipt:r\n\n\0")).await;
             }
@@ -109,7 +99,7 @@ async fn limit_for_a_user_or_a_node_is_named_and_channel_max_avoids_it() {
         ),
         (format!("eval '{on_node}, {others} + 4).'"), format!("eval '{on_node}, infinity).'")),
     ] {
-        let (unlimited, limited) = (start().await, start_with_channel_max(2).await);
+        let (unlimited, limited) = (start().await, start_with_parameter("channel_max=2").await);
         send_jobs(&unlimited, "/queue/a", 1).await;
         rabbitmqctl(&set).await;
         // The limit must be cleared even if a session fails.

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 use crate::admin::request;
-use crate::amqp::uri;
+use crate::amqp::proxy_listener;
 use crate::support::{QUIET, TestBroker, start_with_backend, within};
 
 /// The admin port's limit on concurrent connections.
@@ -46,11 +46,8 @@ async fn next_client_gets_the_result_of_an_abandoned_check() {
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn abandoned_check_completes_a_slow_login() {
-    let uri = uri();
-    let (server, _) = uri.rsplit_once('@').unwrap().1.split_once('/').unwrap();
     for how in [CloseKind::Close, CloseKind::Reset] {
-        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let uri = uri.replace(server, &proxy.local_addr().unwrap().to_string());
+        let (proxy, uri, server) = proxy_listener().await;
         let broker = start_with_backend(Config::default(), Amqp::new(&uri).unwrap()).await;
         // Only the connection of the abandoned check reaches RabbitMQ.
         let mut login = abandon_check(broker.admin, &proxy, how).await;

@@ -8,15 +8,12 @@ use stomp_proto::ClientConfig;
 use stomp_proto::client::Event;
 use tokio::time::sleep;
 
+use crate::amqp::uri;
 use crate::support::{Peer, TestBroker, login_error, start_with_backend, within};
 
 async fn start_with(limits: AmqpLimits) -> TestBroker {
-    let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
-    start_with_backend(
-        Config::default(),
-        Amqp::new(&uri).unwrap().allow_anonymous(true).limits(limits),
-    )
-    .await
+    let amqp = Amqp::new(&uri()).unwrap().allow_anonymous(true);
+    start_with_backend(Config::default(), amqp.limits(limits)).await
 }
 
 #[tokio::test]

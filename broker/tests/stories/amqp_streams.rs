@@ -1,12 +1,10 @@
 //! RabbitMQ can deliver from a stream before it confirms the consumer.
 
-use stomp_broker::Config;
-use stomp_broker::backend::Amqp;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
-use crate::amqp::{start, uri};
-use crate::support::{TestBroker, delete_queues, header, start_with_backend, within};
+use crate::amqp::{proxy_listener, start, start_at, uri};
+use crate::support::{TestBroker, delete_queues, header, within};
 
 /// The class and method ids of `basic.consume-ok`.
 const CONSUME_OK: [u8; 4] = [0, 60, 0, 21];
@@ -15,11 +13,7 @@ const BODY_FRAME: u8 = 3;
 /// Starts a broker for one session, which gets `consume-ok` only after the next delivery. RabbitMQ
 /// itself does that too rarely for a test.
 async fn start_with_late_consume_ok() -> TestBroker {
-    let target = uri();
-    let (credentials, location) = target.rsplit_once('@').unwrap();
-    let (address, vhost) = location.split_once('/').unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let uri = format!("{credentials}@{}/{vhost}", listener.local_addr().unwrap());
+    let (listener, uri, address) = proxy_listener().await;
     let (mut from_server, mut to_server) = TcpStream::connect(address).await.unwrap().into_split();
     tokio::spawn(async move {
         let (mut from_broker, mut to_broker) = listener.accept().await.unwrap().0.into_split();
@@ -41,7 +35,7 @@ async fn start_with_late_consume_ok() -> TestBroker {
             to_broker.write_all(&frames).await.unwrap();
         }
     });
-    start_with_backend(Config::default(), Amqp::new(&uri).unwrap().allow_anonymous(true)).await
+    start_at(&uri).await
 }
 
 #[tokio::test]

@@ -9,8 +9,7 @@ use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
 
 use crate::admin::{connections, get};
-use crate::amqp::amqp;
-use crate::amqp_frame_max::start_with_frame_max;
+use crate::amqp::{amqp, start_with_parameter};
 use crate::amqp_promises::{declare, receive_acks, send_jobs, subscribe_frame, text};
 use crate::support::{TestBroker, Wire, advance_clock, header, start_in_memory, within};
 
@@ -117,7 +116,7 @@ async fn commit_that_is_refused_after_waiting_redelivers_in_order() {
 
 /// Starts a broker on RabbitMQ with a small `frame_max`, and a queue `b` that refuses all messages.
 async fn start_on_rabbitmq() -> TestBroker {
-    let broker = start_with_frame_max(8192).await;
+    let broker = start_with_parameter("frame_max=8192").await;
     let mut arguments = FieldTable::default();
     arguments.insert("x-max-length".into(), AMQPValue::LongInt(0));
     arguments.insert("x-overflow".into(), text("reject-publish"));
