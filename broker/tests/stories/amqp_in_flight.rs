@@ -7,7 +7,7 @@ use lapin::options::QueueDeclareOptions;
 use lapin::types::FieldTable;
 use tokio::time::{sleep, timeout};
 
-use crate::amqp::{amqp, rabbitmqctl, start};
+use crate::amqp::{channel, rabbitmqctl, start};
 use crate::support::{QUIET, TestBroker, Wire, header, within};
 
 /// The headers by which the broker recognises the quorum queue.
@@ -139,8 +139,7 @@ async fn leaving_session_releases_a_classic_queue_before_it_waits_for_a_quorum_q
     let mut worker = broker.session().await;
     worker.request(&format!("SUBSCRIBE\nid:0\n{QUORUM}\nreceipt:r\n\n\0")).await;
     worker.request("SUBSCRIBE\nid:1\ndestination:/queue/b\nreceipt:r\n\n\0").await;
-    let connection = amqp().await;
-    let channel = connection.create_channel().await.unwrap();
+    let channel = channel().await;
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     let has_consumer = async || {
         let queue = channel.queue_declare("b".into(), passive, FieldTable::default()).await;

@@ -2,10 +2,9 @@
 //! queue unless RabbitMQ has confirmed the result.
 
 use lapin::options::QueueDeleteOptions;
-use lapin::types::AMQPValue;
 
-use crate::amqp::{amqp, start};
-use crate::amqp_promises::{declare, receive_acks, send_jobs, subscribe_frame, text};
+use crate::amqp::{channel, start};
+use crate::amqp_promises::{declare_bounded, receive_acks, send_jobs, subscribe_frame};
 use crate::ended_subscriptions::{UNSUBSCRIBE, receive_one, settle};
 use crate::support::{TestBroker, Wire, header};
 
@@ -31,12 +30,6 @@ async fn assert_jobs_return(broker: &TestBroker, jobs: impl IntoIterator<Item = 
     next.request(DISCONNECT).await;
 }
 
-/// Declares the queue `a`, which refuses messages once it has `capacity`.
-async fn declare_results(capacity: i32) {
-    let length = ("x-max-length", AMQPValue::LongInt(capacity));
-    declare(&[length, ("x-overflow", text("reject-publish"))]).await;
-}
-
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
 async fn refused_result_keeps_its_job_however_the_worker_continues() {
@@ -52,11 +45,11 @@ async fn refused_result_keeps_its_job_however_the_worker_continues() {
             ("NACK\nrequeue:false\n", ""),
         ] {
             let broker = start().await;
-            declare_results(0).await;
+            declare_bounded("a", 0).await;
             let (mut worker, acks) = worker_with_jobs(&broker, JOBS).await;
             // The session does not declare this queue again.
             worker.request("SEND\ndestination:/queue/b\nreceipt:r\n\n\0").await;
-            let channel = amqp().await.create_channel().await.unwrap();
+            let channel = channel().await;
             channel.queue_delete("b".into(), QueueDeleteOptions::default()).await.unwrap();
 
             let send = format!("SEND\ndestination:{results}\n\n\0");
@@ -72,7 +65,7 @@ async fn refused_result_keeps_its_job_however_the_worker_continues() {
 #[ignore = "needs RabbitMQ"]
 async fn only_the_jobs_from_the_first_refused_result_on_return() {
     let broker = start().await;
-    declare_results(5).await;
+    declare_bounded("a", 5).await;
     let (worker, acks) = worker_with_jobs(&broker, JOBS).await;
     worker
         .refused(&acks.concat().replace("ACK\n", "SEND\ndestination:/amq/queue/a\n\n\0ACK\n"))
@@ -85,7 +78,7 @@ async fn only_the_jobs_from_the_first_refused_result_on_return() {
 #[ignore = "needs RabbitMQ"]
 async fn failed_commit_of_one_send_keeps_the_job_that_is_acknowledged_after_it() {
     let broker = start().await;
-    declare_results(0).await;
+    declare_bounded("a", 0).await;
     let (mut worker, acks) = worker_with_jobs(&broker, 1).await;
     let event = receive_one(&mut worker, "/topic/a", "").await;
     worker.request(UNSUBSCRIBE).await;
@@ -103,6 +96,7 @@ async fn stalled_result_holds_back_the_ack_but_not_a_later_send() {
     use tokio::time::timeout;
 
     use crate::amqp::rabbitmqctl;
+    use crate::amqp_promises::{declare, text};
     use crate::amqp_refused_subscribe::{RESUME, STALL, quorum_sender};
     use crate::support::{QUIET, TIMEOUT};
 

@@ -1,12 +1,7 @@
 //! What earlier releases have left in RabbitMQ must open whole. These names and headers never change.
 
-use lapin::BasicProperties;
-use lapin::options::{
-    BasicPublishOptions, ConfirmSelectOptions, QueueBindOptions, QueueDeclareOptions,
-};
-use lapin::types::{AMQPValue, FieldTable};
-
-use crate::amqp::{amqp, start};
+use crate::amqp::{bind_to_topic, declare_queue, publish, start};
+use crate::amqp_promises::text;
 use crate::support::header;
 
 /// Each `id`, and the queue that 0.1.0 and 0.1.27 declared for it when built with Rust 1.95.
@@ -24,31 +19,11 @@ const STORED: [(&str, &str); 5] = [
 async fn durable_subscriber_finds_the_backlog_of_an_earlier_release() {
     const SPELLING: &str = "/exchange/amq.topic/stored";
     let broker = start().await;
-    let connection = amqp().await;
-    let channel = connection.create_channel().await.unwrap();
-    channel.confirm_select(ConfirmSelectOptions::default()).await.unwrap();
     for (_, queue) in STORED {
-        let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
-        channel.queue_declare(queue.into(), durable, FieldTable::default()).await.unwrap();
-        let options = QueueBindOptions::default();
-        channel
-            .queue_bind(
-                queue.into(),
-                "amq.topic".into(),
-                "stored".into(),
-                options,
-                FieldTable::default(),
-            )
-            .await
-            .unwrap();
+        declare_queue(queue, &[]).await;
+        bind_to_topic(queue, "stored").await;
     }
-    let mut table = FieldTable::default();
-    table.insert("x-stomp-destination".into(), AMQPValue::LongString(SPELLING.into()));
-    let properties = BasicProperties::default().with_headers(table);
-    let options = BasicPublishOptions::default();
-    let publish =
-        channel.basic_publish("amq.topic".into(), "stored".into(), options, b"backlog", properties);
-    publish.await.unwrap().await.unwrap();
+    publish("amq.topic", "stored", &[("x-stomp-destination", text(SPELLING))], b"backlog").await;
 
     let mut wire = broker.session().await;
     for (id, _) in STORED {

@@ -3,14 +3,15 @@
 use core::ops::Range;
 use core::time::Duration;
 
-use lapin::options::QueueDeclareOptions;
-use lapin::types::{AMQPValue, FieldTable};
+use lapin::types::AMQPValue;
 use stomp_broker::Config;
 use stomp_broker::backend::MemoryLimits;
 
 use crate::admin::{connections, get};
-use crate::amqp::{amqp, start_with_parameter};
-use crate::amqp_promises::{declare, receive_acks, send_jobs, subscribe_frame, text};
+use crate::amqp::start_with_parameter;
+use crate::amqp_promises::{
+    declare, declare_bounded, receive_acks, send_jobs, subscribe_frame, text,
+};
 use crate::support::{TestBroker, Wire, advance_clock, header, start_in_memory, within};
 
 const JOBS: &str = "/amq/queue/a";
@@ -117,13 +118,7 @@ async fn commit_that_is_refused_after_waiting_redelivers_in_order() {
 /// Starts a broker on RabbitMQ with a small `frame_max`, and a queue `b` that refuses all messages.
 async fn start_on_rabbitmq() -> TestBroker {
     let broker = start_with_parameter("frame_max=8192").await;
-    let mut arguments = FieldTable::default();
-    arguments.insert("x-max-length".into(), AMQPValue::LongInt(0));
-    arguments.insert("x-overflow".into(), text("reject-publish"));
-    let connection = amqp().await;
-    let channel = connection.create_channel().await.unwrap();
-    let options = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
-    channel.queue_declare("b".into(), options, arguments).await.unwrap();
+    declare_bounded("b", 0).await;
     broker
 }
 
