@@ -16,7 +16,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "peer closed the connection",
         ceiling_mib: 200,
         wait_secs: 20,
-        min_round_trips: 0,
         run: |target| {
             for _ in 0..3 {
                 let mut sessions = Vec::new();
@@ -31,6 +30,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             }
             "all sessions connect, and their memory and threads are released".into()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "amqp-wrong-passcodes",
@@ -39,7 +39,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "session closed by the application",
         ceiling_mib: 64,
         wait_secs: 10,
-        min_round_trips: 0,
         run: |target| {
             let endings = (0..3).map(|_| {
                 let mut peers: Vec<_> = (0..300).map(|_| Peer::open(target.tcp)).collect();
@@ -52,6 +51,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             assert_resources_released(target, 64);
             ending
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "amqp-too-many-sessions",
@@ -60,7 +60,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "peer closed the connection",
         ceiling_mib: 200,
         wait_secs: 10,
-        min_round_trips: 0,
         run: |target| {
             let sessions: Vec<_> =
                 (0..(MAX_SESSIONS + 100) / 10).flat_map(|_| open(target, 10)).collect();
@@ -72,6 +71,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             assert_resources_released(target, 100);
             format!("CONNECTED to {connected}, ERROR too many sessions to {refused}")
         },
+        ..Attack::DEFAULT
     },
 ];
 

@@ -78,6 +78,18 @@ fn max_files() -> usize {
 }
 
 impl Attack {
+    /// The numbers of a case that needs little memory and time. Its other fields would fail.
+    pub(crate) const DEFAULT: Self = Self {
+        name: "",
+        action: "",
+        expected: "a value for `expected`",
+        logged: "a value for `logged`",
+        ceiling_mib: 32,
+        wait_secs: 0,
+        min_round_trips: 0,
+        run: |_| String::new(),
+    };
+
     /// Runs the case as soon as enough CPU and files are free. `connections` is the number that it opens,
     /// or 0 if it opens only a few.
     pub(crate) fn run(&self, queues: Queues, connections: usize) -> Result<Measured, String> {

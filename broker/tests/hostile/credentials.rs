@@ -16,10 +16,8 @@ pub(crate) const ATTACKS: &[Attack] = &[Attack {
     action: "sends credentials in valid and invalid CONNECT frames, and in other frames",
     expected: "each invalid frame gets an ERROR without credentials",
     logged: "protocol error: header line",
-    ceiling_mib: 32,
-    wait_secs: 0,
-    min_round_trips: 0,
     run: credentials,
+    ..Attack::DEFAULT
 }];
 
 /// The placeholder that is replaced by each credential.

@@ -18,29 +18,25 @@ pub(crate) const ATTACKS: &[Attack] = &[
         action: "opens 200 connections and sends nothing",
         expected: "ERROR connect timeout",
         logged: "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
-        ceiling_mib: 32,
         wait_secs: 10,
-        min_round_trips: 0,
         run: sends_nothing,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "slow-loris",
         action: "sends CONNECT byte by byte on 200 connections, half of which then fall silent",
         expected: "ERROR connect timeout",
         logged: "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
-        ceiling_mib: 32,
         wait_secs: 10,
-        min_round_trips: 0,
         run: slow_loris,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-half-a-handshake",
         action: "sends half of a WebSocket handshake on each of 200 connections",
         expected: "end of stream",
         logged: "timed out",
-        ceiling_mib: 32,
         wait_secs: 10,
-        min_round_trips: 0,
         run: |target| {
             let mut peers: Vec<_> = (0..SIZE).map(|_| Peer::open(target.ws)).collect();
             for peer in &mut peers {
@@ -48,6 +44,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             }
             distinct(peers.iter_mut().map(Peer::read_to_end))
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "tls-half-a-handshake",
@@ -56,7 +53,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "timed out",
         ceiling_mib: 48,
         wait_secs: 10,
-        min_round_trips: 0,
         run: |target| {
             let ports = [target.tls, target.wss].into_iter().cycle();
             let mut peers: Vec<_> = ports.take(SIZE).map(Peer::open).collect();
@@ -66,6 +62,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             }
             distinct(peers.iter_mut().map(Peer::read_to_end))
         },
+        ..Attack::DEFAULT
     },
 ];
 

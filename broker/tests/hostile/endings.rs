@@ -12,20 +12,16 @@ pub(crate) const ATTACKS: &[Attack] = &[
         action: "ends its stream after 1,000 SEND with receipts",
         expected: "each RECEIPT, and end of stream",
         logged: "peer closed the connection",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: half_closed,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "half-closed-in-the-middle",
         action: "ends its stream in a command, a header, a body, and before CONNECT",
         expected: "ERROR malformed frame",
         logged: "protocol error: stream ended inside a frame",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: half_closed_in_the_middle,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "half-closed-without-reading",
@@ -34,28 +30,24 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "peer closed the connection",
         ceiling_mib: 64,
         wait_secs: 10,
-        min_round_trips: 0,
         run: half_closed_without_reading,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "resets",
         action: "resets up to 1,000 connections: in CONNECT, in a body, or with an unacknowledged message",
         expected: "the message is redelivered to another client",
         logged: "connection was lost",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: resets,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "short-connections",
         action: "up to 2,000 connections that connect, subscribe and close",
         expected: "end of stream",
         logged: "peer closed the connection",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: short_connections,
+        ..Attack::DEFAULT
     },
 ];
 

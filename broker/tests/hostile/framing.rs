@@ -9,13 +9,12 @@ pub(crate) const ATTACKS: &[Attack] = &[
         action: "SEND with `content-length:1073741824`, and then its bytes",
         expected: "ERROR body too large; cut off",
         logged: "protocol error: body exceeds 16777216 bytes",
-        ceiling_mib: 32,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| {
             let head = format!("{SEND}passcode:{PASSCODE}\ncontent-length:1073741824\n\n");
             endless(target, &head, "body")
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "endless-body",
@@ -24,52 +23,45 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "protocol error: body exceeds 16777216 bytes",
         ceiling_mib: 64,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| endless(target, &format!("{SEND}\n"), PASSCODE),
+        ..Attack::DEFAULT
     },
     Attack {
         name: "endless-header",
         action: "SEND with a header line that does not end",
         expected: "ERROR head too large; cut off",
         logged: "protocol error: head exceeds 65536 bytes",
-        ceiling_mib: 32,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| endless(target, &format!("{SEND}passcode:"), PASSCODE),
+        ..Attack::DEFAULT
     },
     Attack {
         name: "million-headers",
         action: "SEND with 1,000,000 header lines",
         expected: "ERROR head too large",
         logged: "protocol error: more than 128 header lines",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::login(target.tcp);
             peer.send(SEND);
             peer.flood(&b"passcode:markedpasscode\n".repeat(1_000_000));
             peer.read_to_end()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "bad-command",
         action: "an unknown command that does not end",
         expected: "ERROR unknown command; cut off",
         logged: "protocol error: unknown command",
-        ceiling_mib: 32,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| endless(target, "SUBSCRIBER", PASSCODE),
+        ..Attack::DEFAULT
     },
     Attack {
         name: "line-endings-and-nuls",
         action: "1,000,000 line endings and 1,000,000 NULs between two frames",
         expected: "only the RECEIPT of the second frame",
         logged: "peer closed the connection",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::login(target.tcp);
             peer.flood(&[b'\n'; 1_000_000]);
@@ -80,6 +72,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             assert_eq!(peer.read_to_end(), "end of stream");
             "only the RECEIPT of the second frame".into()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "incomplete-frame",
@@ -88,8 +81,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "protocol error: stream ended inside a frame",
         // All eight bodies are buffered at once, and each buffer may have 50 % spare capacity.
         ceiling_mib: 8 * 24 + 16,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let body = vec![b'x'; (16 << 20) - 1];
             let mut peers: Vec<_> = (0..8).map(|_| Peer::login(target.tcp)).collect();
@@ -102,6 +93,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
                 peer.read_to_end()
             }))
         },
+        ..Attack::DEFAULT
     },
 ];
 

@@ -14,19 +14,16 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: r#"session closed by the application: "resource_error""#,
         // It creates all 16,384 queues that the broker allows.
         ceiling_mib: 48,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| destinations(target, 100_000, ""),
+        ..Attack::DEFAULT
     },
     Attack {
         name: "long-names",
         action: "SEND to a queue and SUBSCRIBE to a topic with a name of 60,000 bytes",
         expected: "ERROR Processing error",
         logged: r#"session closed by the application: "Processing error""#,
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: long_names,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "many-subscribers",
@@ -34,9 +31,9 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "a RECEIPT for each",
         logged: "peer closed the connection",
         ceiling_mib: 64,
-        wait_secs: 0,
         min_round_trips: 10,
         run: many_subscribers,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "too-many-queues",
@@ -44,9 +41,9 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "ERROR resource_error to the last",
         logged: r#"session closed by the application: "resource_error""#,
         ceiling_mib: 64,
-        wait_secs: 0,
         min_round_trips: 10,
         run: too_many_queues,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "unlimited-prefetch",
@@ -54,19 +51,17 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "end of stream",
         logged: "peer closed the connection",
         ceiling_mib: 64,
-        wait_secs: 0,
         min_round_trips: 10,
         run: unlimited_prefetch,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "patterns",
         action: "1,000 subscriptions to topics like `#.a.#.a`, of maximum length, and 20 SEND to `a.a.a`",
         expected: "a RECEIPT for each",
         logged: "peer closed the connection",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: patterns,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "emptied-queue",
@@ -75,8 +70,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "peer closed the connection",
         ceiling_mib: 96,
         wait_secs: 5,
-        min_round_trips: 0,
         run: emptied_queue,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "filled-queues",
@@ -86,8 +81,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         // The broker runs with `--memory 256`, and queues without a consumer can use half of that.
         ceiling_mib: 192,
         wait_secs: 11,
-        min_round_trips: 0,
         run: filled_queues,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "committed-queues",
@@ -96,8 +91,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: r#"session closed by the application: "queue is full""#,
         ceiling_mib: 256,
         wait_secs: 11,
-        min_round_trips: 0,
         run: committed_queues,
+        ..Attack::DEFAULT
     },
 ];
 

@@ -11,27 +11,23 @@ pub(crate) const ATTACKS: &[Attack] = &[
         action: "10,000 BEGIN",
         expected: "ERROR more than 16 open transactions",
         logged: "protocol error: limit exceeded: more than 16 open transactions",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             flood(target, 10_000, |out, number| write!(out, "BEGIN\ntransaction:{number}\n\n\0"))
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "transaction-of-a-million",
         action: "1,000,000 SEND in a transaction",
         expected: "ERROR more than 1024 frames in a transaction",
         logged: "protocol error: limit exceeded: more than 1024 frames in a transaction",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
-            transaction(
-                target,
-                &b"SEND\ndestination:/queue/a\ntransaction:t\n\n\0".repeat(1_000_000),
-            )
+            let mut peer = Peer::login(target.tcp);
+            peer.send("BEGIN\ntransaction:t\n\n\0");
+            peer.flood(&b"SEND\ndestination:/queue/a\ntransaction:t\n\n\0".repeat(1_000_000));
+            peer.read_to_end()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "transaction-of-a-gigabyte",
@@ -39,8 +35,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "ERROR more than 16777216 bytes in transactions",
         logged: "protocol error: limit exceeded: more than 16777216 bytes in transactions",
         ceiling_mib: 64,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let body = "x".repeat(1 << 20);
             let send = format!("SEND\ndestination:/queue/a\ntransaction:t\n\n{body}\0");
@@ -53,76 +47,66 @@ pub(crate) const ATTACKS: &[Attack] = &[
             }
             peer.read_to_end()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "subscriptions",
         action: "100,000 SUBSCRIBE, each to a different topic",
         expected: "ERROR more than 1024 subscriptions",
         logged: "protocol error: limit exceeded: more than 1024 subscriptions",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             flood(target, 100_000, |out, number| {
                 write!(out, "SUBSCRIBE\nid:{number}\ndestination:/topic/{number}\n\n\0")
             })
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "acks-of-unknown-ids",
         action: "up to 1,000,000 ACK of invented ids",
         expected: "ERROR unknown ack id",
         logged: "protocol error: the message was never delivered",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             flood(target, repetitions(1_000_000), |out, number| {
                 write!(out, "ACK\nid:{number}\n\n\0")
             })
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "nacks-of-unknown-ids",
         action: "up to 1,000,000 NACK of invented ids in the broker's own format",
         expected: "ERROR unknown ack id",
         logged: "protocol error: the message was never delivered",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             flood(target, repetitions(1_000_000), |out, number| {
                 write!(out, "NACK\nid:a{number}-0\n\n\0")
             })
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "repeated-acks",
         action: "100,000 ACK and 100,000 NACK of a message that is already acknowledged",
         expected: "no reply",
         logged: "peer closed the connection",
-        ceiling_mib: 32,
-        wait_secs: 0,
         min_round_trips: 10,
         run: repeated_acks,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "nack-loop",
         action: "sends NACK for the same message up to 10,000 times",
         expected: "a MESSAGE for each",
         logged: "peer closed the connection",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: nack_loop,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "subscribes-and-unsubscribes",
         action: "subscribes to a topic and unsubscribes, up to 20,000 times",
         expected: "no reply",
         logged: "peer closed the connection",
-        ceiling_mib: 32,
-        wait_secs: 0,
         min_round_trips: 10,
         run: |target| {
             let mut peer = Peer::login(target.tcp);
@@ -130,6 +114,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             peer.send(pair.repeat(repetitions(20_000)));
             expect_no_reply(peer)
         },
+        ..Attack::DEFAULT
     },
 ];
 
@@ -145,13 +130,6 @@ fn flood(
     }
     let mut peer = Peer::login(target.tcp);
     peer.flood(requests.as_bytes());
-    peer.read_to_end()
-}
-
-fn transaction(target: &Target, requests: &[u8]) -> String {
-    let mut peer = Peer::login(target.tcp);
-    peer.send("BEGIN\ntransaction:t\n\n\0");
-    peer.flood(requests);
     peer.read_to_end()
 }
 

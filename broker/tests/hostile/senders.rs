@@ -20,7 +20,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         // The queue and one copy of each waiting message take 141 MiB. A second copy would add 76.
         ceiling_mib: 216,
         wait_secs: 9,
-        min_round_trips: 0,
         run: |target| {
             let frames = fill_queue(target);
             let mut peers: Vec<_> = (0..SIZE).map(|_| Peer::login(target.tcp)).collect();
@@ -29,6 +28,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             }
             distinct(peers.iter_mut().map(Peer::read_to_end))
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-waiting-senders",
@@ -38,7 +38,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         // The queue and one copy of each waiting message take 141 MiB. A second copy would add 76.
         ceiling_mib: 216,
         wait_secs: 9,
-        min_round_trips: 0,
         run: |target| {
             let frames = fill_queue(target) + &"a:b\n".repeat(20_000);
             let bytes = message(TEXT, frames.as_bytes());
@@ -55,6 +54,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
                 distinct(results.map(|result| result.unwrap_or_else(|panic| resume_unwind(panic))))
             })
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-idle-after-large-messages",
@@ -62,8 +62,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "a RECEIPT for each",
         logged: "connection was lost",
         ceiling_mib: 40,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let head = "SEND\ndestination:/topic/none\nreceipt:r\ncontent-length:1048576";
             let send = format!("{head}\n\n{}\0", "x".repeat(1 << 20));
@@ -76,5 +74,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
             }
             "a RECEIPT for each".into()
         },
+        ..Attack::DEFAULT
     },
 ];

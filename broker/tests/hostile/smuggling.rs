@@ -10,15 +10,13 @@ pub(crate) const ATTACKS: &[Attack] = &[Attack {
     action: "hides frames inside frames with NUL, CR, LF, escapes and wrong lengths",
     expected: "each input is relayed as one frame, or ends the session with an ERROR",
     logged: "protocol error: header line",
-    ceiling_mib: 32,
-    wait_secs: 0,
-    min_round_trips: 0,
     run: |target| {
         for case in CASES {
             check(target, case);
         }
         "each input is relayed as one frame, or ends the session with an ERROR".into()
     },
+    ..Attack::DEFAULT
 }];
 
 struct Case {

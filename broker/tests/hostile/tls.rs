@@ -19,9 +19,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         action: "CONNECT in plain text on the TLS port, with a `passcode` that does not end",
         expected: "ERROR this port requires TLS",
         logged: "this port requires TLS, and the client sent plain text",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.tls);
             peer.send(format!("CONNECT\npasscode:{PASSCODE}"));
@@ -29,50 +26,45 @@ pub(crate) const ATTACKS: &[Attack] = &[
             assert_eq!(peer.flood(PASSCODE.repeat(4 << 20).as_bytes()), Flood::Closed);
             ending
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "tls-endless-handshake",
         action: "announces a ClientHello of 16 MiB, and sends endless records",
         expected: "cut off",
         logged: "TLS handshake failed",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.tls);
             peer.send(handshake_record(&[1, 0xff, 0xff, 0xff]));
             assert_eq!(peer.flood(&handshake_record(&[0; 16 << 10]).repeat(4096)), Flood::Closed);
             "cut off".into()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "tls-empty-records",
         action: "sends endless empty handshake records",
         expected: "cut off",
         logged: "TLS handshake failed",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.wss);
             assert_eq!(peer.flood(&handshake_record(&[]).repeat(10 << 20)), Flood::Closed);
             "cut off".into()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "tls-forged-record",
         action: "logs in, and then sends a SEND that is not encrypted",
         expected: "received fatal alert: BadRecordMac",
         logged: "connection was lost",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let mut stream = log_in(target);
             let frame = format!("SEND\ndestination:/queue/bystander-{}\n\nforged\0", target.pid);
             stream.sock.write_all(&record(23, frame.as_bytes())).unwrap();
             stream.read_to_end(&mut Vec::new()).unwrap_err().to_string()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "tls-unread-receipts",
@@ -81,7 +73,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "connection was lost",
         ceiling_mib: 64,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| {
             let mut stream = log_in(target);
             stream.sock.set_write_timeout(Some(Duration::from_secs(5))).unwrap();
@@ -99,6 +90,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
                 other => format!("{other:?}"),
             }
         },
+        ..Attack::DEFAULT
     },
 ];
 

@@ -13,8 +13,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "connection was lost",
         ceiling_mib: 64,
         wait_secs: 5,
-        min_round_trips: 0,
         run: receipts_unread,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "receipts-read-late",
@@ -23,8 +23,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "peer closed the connection",
         ceiling_mib: 64,
         wait_secs: 5,
-        min_round_trips: 0,
         run: receipts_read_late,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "topic-unread",
@@ -32,9 +32,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "the sender gets every RECEIPT",
         logged: "connection was lost",
         ceiling_mib: 128,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: topic_unread,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "queue-unread",
@@ -43,8 +42,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "connection was lost",
         ceiling_mib: 128,
         wait_secs: 5,
-        min_round_trips: 0,
         run: queue_unread,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "never-acknowledges",
@@ -53,8 +52,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: "peer closed the connection",
         ceiling_mib: 160,
         wait_secs: 5,
-        min_round_trips: 0,
         run: never_acknowledges,
+        ..Attack::DEFAULT
     },
 ];
 

@@ -9,9 +9,6 @@ pub(crate) const ATTACKS: &[Attack] = &[
         action: "a WebSocket handshake with header lines that do not end",
         expected: "cut off",
         logged: "Space limit exceeded: Too many headers",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = Peer::open(target.ws);
             peer.send("GET / HTTP/1.1\r\n");
@@ -19,15 +16,14 @@ pub(crate) const ATTACKS: &[Attack] = &[
             assert_eq!(peer.flood(lines.as_bytes()), Flood::Closed);
             "cut off".into()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-silent-after-handshake",
         action: "opens 100 WebSockets, and sends a ping but no CONNECT on each",
         expected: "ERROR connect timeout, closed with 1011",
         logged: "peer timed out (see connect_timeout, disconnect_timeout or write_timeout)",
-        ceiling_mib: 32,
         wait_secs: 10,
-        min_round_trips: 0,
         run: |target| {
             let mut peers = Vec::new();
             for _ in 0..100 {
@@ -46,15 +42,13 @@ pub(crate) const ATTACKS: &[Attack] = &[
             });
             distinct(others.chain([last]))
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-incomplete-frame-before-login",
         action: "sends most of a message of 16 MiB before CONNECT, on each of 8 WebSockets",
         expected: "ERROR WebSocket message too large, closed with 1009",
         logged: r#"session closed by the application: "WebSocket message too large""#,
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let fragments =
                 [fragment(TEXT, b"x"), fragment(CONTINUATION, &[b'x'; 1000]).repeat(16_000)];
@@ -66,15 +60,13 @@ pub(crate) const ATTACKS: &[Attack] = &[
                 format!("{}, {}", read_error(&mut peer), read_close(&mut peer))
             }))
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-gigabyte-announced",
         action: "SEND of a gigabyte, in messages of 64 KiB",
         expected: "ERROR body too large, closed with 1009",
         logged: "protocol error: body exceeds 16777216 bytes",
-        ceiling_mib: 32,
-        wait_secs: 0,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = login(target);
             let head = "SEND\ndestination:/queue/a\ncontent-length:1073741824\n\n";
@@ -83,20 +75,20 @@ pub(crate) const ATTACKS: &[Attack] = &[
             // The flood can outlast the close timeout, so the Close is not answered.
             format!("{}, {}", read_error(&mut peer), read_close(&mut peer))
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-giant-frame",
         action: "a WebSocket frame of 2^62 bytes",
         expected: "ERROR WebSocket message too large, closed with 1009; cut off",
         logged: r#"session closed by the application: "WebSocket message too large""#,
-        ceiling_mib: 32,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = login(target);
             peer.send(head(TEXT, Fragment::Last, 1 << 62));
             flood_until_closed(&mut peer, PASSCODE.repeat(1000).as_bytes())
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-endless-fragments",
@@ -105,20 +97,18 @@ pub(crate) const ATTACKS: &[Attack] = &[
         logged: r#"session closed by the application: "WebSocket message too large""#,
         ceiling_mib: 80,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| {
             let mut peer = login(target);
             peer.send(fragment(TEXT, &[b'\n'; 64 << 10]));
             flood_until_closed(&mut peer, &fragment(CONTINUATION, &[b'\n'; 64 << 10]))
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-empty-fragments",
         action: "a WebSocket message in up to 1,000,000 empty fragments, and a last one with a BEGIN",
         expected: "its RECEIPT",
         logged: "connection was lost",
-        ceiling_mib: 32,
-        wait_secs: 0,
         min_round_trips: 10,
         run: |target| {
             let mut peer = login(target);
@@ -130,6 +120,7 @@ pub(crate) const ATTACKS: &[Attack] = &[
             peer.half_close();
             "its RECEIPT".into()
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-pings-unread",
@@ -137,37 +128,34 @@ pub(crate) const ATTACKS: &[Attack] = &[
         expected: "fewer pongs than pings, closed",
         logged: "peer closed the connection",
         // All pongs would be 48 MiB.
-        ceiling_mib: 32,
         wait_secs: 10,
-        min_round_trips: 0,
         run: pings_unread,
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-broken-frames",
         action: "frames without a mask, or with an unknown opcode",
         expected: "ERROR WebSocket protocol error, closed with 1002; cut off",
         logged: r#"session closed by the application: "WebSocket protocol error""#,
-        ceiling_mib: 32,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| {
             let unmasked = [0x80 | TEXT, 4, b'B', b'E', b'G', b'I'];
             let unknown_opcode = message(0x3, b"x");
             send_invalid_frames(target, &[&unmasked, &unknown_opcode])
         },
+        ..Attack::DEFAULT
     },
     Attack {
         name: "ws-invalid-utf-8",
         action: "a text message with invalid UTF-8, whole and in two fragments",
         expected: "ERROR WebSocket text is not UTF-8, closed with 1007; cut off",
         logged: r#"session closed by the application: "WebSocket text is not UTF-8""#,
-        ceiling_mib: 32,
         wait_secs: 5,
-        min_round_trips: 0,
         run: |target| {
             let parts = [fragment(TEXT, b"SEND\n"), message(CONTINUATION, b"\xc3\x28")].concat();
             send_invalid_frames(target, &[&message(TEXT, b"\xff\xfe"), &parts])
         },
+        ..Attack::DEFAULT
     },
 ];
 
