@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 #![expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
 
-use core::sync::atomic::AtomicUsize;
+use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use core::time::Duration;
 use std::path::Path;
 use std::process::Command;

@@ -35,7 +35,7 @@ impl Consumers {
         let mut worker = broker.session().await;
         worker.send(&subscribe_frame(0, JOBS, Some(HELD))).await;
         let acks = receive_acks(&mut worker, HELD).await;
-        let mut standby = broker.subscribed_session(JOBS).await;
+        let standby = broker.subscribed_session(JOBS).await;
         Self { worker, acks, standby }
     }
 
