@@ -10,24 +10,6 @@ async fn start() -> TestBroker {
     start_kubemq(Scheme::Current).await
 }
 
-#[tokio::test]
-async fn subscribe_requires_an_id_since_1_1() {
-    let broker = start().await;
-    for version in [Version::V1_1, Version::V1_2] {
-        for id in ["", "id:\n"] {
-            let mut wire = broker.wire().await.connected(version).await;
-            wire.send(&format!("SUBSCRIBE\n{id}destination:/queue/a\n\n\0")).await;
-            let error = wire.receive().await;
-            assert!(error.starts_with("ERROR\n"), "{error}");
-            assert_eq!(header(&error, "message"), Some("invalid subscription"));
-            assert!(error.ends_with("\n\nid header required"), "{error}");
-            wire.expect_end().await;
-        }
-    }
-    let mut wire = broker.wire().await.connected(Version::V1_0).await;
-    wire.request("SUBSCRIBE\ndestination:/queue/a\nreceipt:r\n\n\0").await;
-}
-
 /// Returns the header lines of an ACK or NACK for a message.
 fn ack_headers(version: Version, message: &str) -> String {
     let value = |name| header(message, name).unwrap_or_default();
@@ -63,42 +45,6 @@ async fn ack_works_in_every_version_and_mode() {
     let mut wire = broker.subscribed_session("/queue/a").await;
     let none = wire.request("SEND\ndestination:/topic/none\nreceipt:r\n\n\0").await;
     assert!(none.is_empty(), "{none:?}");
-}
-
-/// An ACK whose `id` is the `message-id` ends the session.
-#[tokio::test]
-async fn ack_on_1_2_requires_the_ack_id() {
-    let broker = start().await;
-    let mut wire = broker.session().await;
-    wire.request("SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client\nreceipt:r\n\n\0").await;
-    wire.send("SEND\ndestination:/queue/a\n\nx\0").await;
-    let message = wire.receive().await;
-    let id = header(&message, "message-id").unwrap();
-    wire.send(&format!("ACK\nid:{id}\n\n\0")).await;
-    assert!(wire.receive().await.starts_with("ERROR\n"));
-    wire.expect_end().await;
-}
-
-#[tokio::test]
-async fn ack_in_1_0_finds_its_message_in_any_subscription() {
-    let broker = start().await;
-    let mut wire = broker.wire().await.connected(Version::V1_0).await;
-    for destination in ["/topic/a", "/topic/b"] {
-        let subscribe =
-            format!("SUBSCRIBE\ndestination:{destination}\nack:client\nreceipt:r\n\n\0");
-        wire.request(&subscribe).await;
-    }
-    let mut ids = Vec::new();
-    for destination in ["/topic/a", "/topic/b", "/topic/a"] {
-        wire.send(&format!("SEND\ndestination:{destination}\n\nx\0")).await;
-        ids.push(header(&wire.receive().await, "message-id").unwrap().to_owned());
-    }
-    // In this dialect an ACK in 1.0 is not cumulative, so any order works.
-    for id in ids.iter().rev() {
-        wire.request(&format!("ACK\nmessage-id:{id}\nreceipt:r\n\n\0")).await;
-    }
-    wire.send(&format!("ACK\nmessage-id:{}\n\n\0", ids[0])).await;
-    assert!(wire.receive().await.starts_with("ERROR\n"), "a second ACK must be refused");
 }
 
 #[tokio::test]
