@@ -256,6 +256,21 @@ async fn ack_through_a_relay_reports_a_missing_receipt_only_in_the_default_mode(
 }
 
 #[tokio::test(start_paused = true)]
+async fn ack_that_a_relay_refuses_is_like_one_of_a_lost_session() {
+    let (client, _peer, mut connection) =
+        start_as(config().profile(Profile::Spring), RABBITMQ).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
+    connection.deliver("1", "a").await;
+    let job = jobs.recv().await.unwrap();
+    let (result, ()) = tokio::join!(job.ack(), async {
+        let frame = connection.frame().await;
+        let receipt = header(&frame, "receipt").unwrap();
+        connection.write(&format!("ERROR\nreceipt-id:{receipt}\nmessage:expired\n\n\0")).await;
+    });
+    assert_eq!(result, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn prefetch_that_is_too_small_for_the_window_of_artemis_is_logged_once() {
     for (server, prefetch, len, advice) in [
         (ARTEMIS, 8, 20_000, Some("`prefetch(160)`")),
