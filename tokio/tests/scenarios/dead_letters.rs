@@ -6,7 +6,9 @@ use tokio::time::sleep;
 
 use crate::acknowledgements::confirm_all;
 use crate::default_mode::QUEUE;
-use crate::peer::{Connection, Peer, RABBITMQ, config, header, secs, start_as, within_a_second};
+use crate::peer::{
+    ARTEMIS, Connection, Peer, RABBITMQ, config, header, secs, start_as, within_a_second,
+};
 use crate::worker::{FAILURE, Jobs};
 
 const FAILED: &str = "/queue/failed";
@@ -54,6 +56,15 @@ async fn ack_waits_for_the_receipt_wherever_one_can_come() {
             connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
         }
         assert_eq!((&*confirm_all(&mut connection).await, run.is_finished()), ("ACK:a", false));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn copy_is_anycast_wherever_the_server_may_be_artemis() {
+    for (server, count) in [("", 1), (ARTEMIS, 1), (RABBITMQ, 0)] {
+        let (_run, _peer, mut connection) = fail_one(config(), server, FAILURE).await;
+        let copy = connection.frame().await;
+        assert_eq!(copy.matches("\ndestination-type:ANYCAST\n").count(), count, "{copy}");
     }
 }
 
