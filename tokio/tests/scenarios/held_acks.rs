@@ -170,7 +170,7 @@ async fn rabbitmq_gets_the_acks_before_commit_only_without_a_send() {
     for (has_send, unsubscribes, frames) in [
         (true, false, "BEGIN SEND COMMIT ACK:a ACK:b ACK:c"),
         (false, false, "BEGIN ACK:a ACK:b ACK:c COMMIT"),
-        (true, true, "BEGIN SEND COMMIT ACK:a ACK:b ACK:c UNSUBSCRIBE:1"),
+        (true, true, "BEGIN SEND COMMIT BEGIN ACK:a ACK:b ACK:c UNSUBSCRIBE:1 COMMIT"),
         (false, true, "BEGIN ACK:a ACK:b ACK:c UNSUBSCRIBE:1 COMMIT"),
     ] {
         let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
