@@ -1,9 +1,11 @@
 //! Servers that send no receipts, such as Spring's simple broker.
 
+use core::time::Duration;
+
 use stomp_tokio::{
     Client, Config, EndReason, Error, Profile, SendError, Subscription, SubscriptionStatus,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, advance, sleep, timeout};
 
 use crate::peer::{Peer, RABBITMQ, config, header, run_until_idle, secs, start, start_as};
 
@@ -29,6 +31,21 @@ async fn call_keeps_waiting_for_a_server_that_is_known_to_send_receipts() {
         }
         assert!(timeout(secs(600), client.send("/a").into_future()).await.is_err(), "{server}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn receipt_timeout_of_any_length_replaces_the_30_s() {
+    let (client, _peer, _connection) = start(config().receipt_timeout(Duration::MAX)).await;
+    assert!(timeout(secs(600), client.send("/a").into_future()).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_receipt_that_arrived_while_the_thread_was_blocked_counts() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let receipt = client.send("/a").start().await;
+    connection.confirm().await;
+    advance(secs(31)).await;
+    assert_eq!(receipt.await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -105,8 +122,7 @@ async fn refused_subscription_ends_and_spares_the_others() {
 async fn refused_message_after_a_reconnect_delays_no_subscription() {
     let (client, subscriptions) =
         restore(config().profile(Profile::Spring), &["/quiet"; 3], STOCK).await;
-    // The second refusal comes after the subscriptions have lasted for 10 s.
-    for pause in [1, 15, 1] {
+    for pause in [1, 2, 4, 8] {
         sleep(secs(pause)).await;
         assert!(subscriptions.iter().all(|feed| feed.status() == SubscriptionStatus::Active));
         client.send("/secret").await.unwrap();

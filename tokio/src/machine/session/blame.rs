@@ -208,7 +208,7 @@ fn allowed_suspicions(
         Kind::Send if cause == Cause::AnyRequest => Some(0),
         _ if is_in_doubt => Some(1),
         Kind::Send if resend_redelivers => Some(1),
-        Kind::Send if candidates.first() == Some(index) => Some(MAX_SUSPICIONS - 1),
+        Kind::Send if candidates.first_with_receipt() == Some(index) => Some(MAX_SUSPICIONS - 1),
         // A new `subscribe` has no timeout, so nothing else would end these reconnects.
         Kind::Subscribe { can_be_denied: true } if index == 0 && evidence.has_crashed => {
             Some(MAX_CRASHES - 1)
@@ -316,12 +316,22 @@ impl<'a> Candidates<'a> {
             requests.iter().rposition(|request| matches!(request.kind, Kind::Resubscribe(_)));
         let mut candidates = Vec::new();
         let mut has_rival = evidence.has_rival;
+        let is_other_frame =
+            |request: &Request<'_>| !request.is_subscribe() && request.sent != Sent::NotWritten;
+        let has_other_frames = evidence.has_rival || requests.iter().any(is_other_frame);
         for (index, request) in requests.iter().enumerate() {
             let is_unanswerable = request.is_overdue() || !request.has_receipt();
             if request.sent == Sent::NotWritten || (is_unanswerable && request.has_later_answer) {
                 continue;
             }
-            if request.is_overdue() && !(evidence.can_overtake && newest == Some(index)) {
+            let is_too_old =
+                request.is_overdue() && !(evidence.can_overtake && newest == Some(index));
+            // An allowed subscription without a receipt is silent too. Suspecting it for a refused SEND
+            // would make it miss messages until its turn.
+            let is_unlikely = has_other_frames
+                && !request.has_receipt()
+                && !matches!(request.turns(), TurnsTaken::Some { .. });
+            if is_too_old || is_unlikely {
                 has_rival = true;
             } else {
                 candidates.push((index, request));
@@ -350,6 +360,10 @@ impl<'a> Candidates<'a> {
         self.requests.first().map(|(index, _)| *index)
     }
 
+    fn first_with_receipt(&self) -> Option<usize> {
+        self.requests.iter().find(|(_, request)| request.has_receipt()).map(|(index, _)| *index)
+    }
+
     /// Returns the index of the request that matches, if exactly one does.
     fn only(&self, matches: impl Fn(&Request<'a>) -> bool) -> Option<usize> {
         let mut found = self.requests.iter().filter(|(_, request)| matches(request));
@@ -372,8 +386,8 @@ mod tests {
     /// Each case lists the requests, how the session ended, the ERROR's body and the outcomes.
     ///
     /// A request is its kind and its queue or path, then `-` if it was not written, and `!` for each suspicion. Its
-    /// receipt is the name of its queue. `resub` is a restored subscription, `bare` one without a receipt, and
-    /// `late` one that is overdue in its turn.
+    /// receipt is the name of its queue. `resub` is a restored subscription, `bare` one without a receipt, `turn`
+    /// such a one in its turn, and `late` one with a receipt that is overdue in its turn.
     const TABLE: &[(&str, &str, Option<&str>, &[Outcome])] = &[
         ("send:a send:b-", "", None, &[Unknown, Retry]),
         ("send:a send:b", "resend", None, &[Suspect, Retry]),
@@ -427,7 +441,12 @@ mod tests {
         ("bare:a! bare:b!", "confirms", Some("no"), &[Turn, Turn]),
         ("bare:a", "", Some("no"), &[Suspect]),
         ("bare:a!", "", Some("no"), &[Rejected]),
-        ("bare:a!", "others", Some("no"), &[Turn]),
+        ("bare:a!", "others", Some("no"), &[Retry]),
+        ("bare:a", "others", Some("no queue 'a'"), &[Retry]),
+        ("bare:a! send:b", "", Some("no"), &[Retry, Unknown]),
+        ("bare:a! send:b-", "", Some("no"), &[Rejected, Retry]),
+        ("bare:a send:b", "resend", None, &[Retry, Suspect]),
+        ("turn:a! send:b", "resend", None, &[Retry, Suspect]),
         ("bare:a bare:b", "", Some("no queue 'b'"), &[Retry, Rejected]),
         ("bare:a!", "", None, &[Retry]),
         // RabbitMQ closes a WebSocket in place of a refusal.
@@ -452,7 +471,8 @@ mod tests {
         let name = rest.trim_end_matches(['-', '!']);
         let prefix = if name.starts_with('/') { "" } else { "/queue/" };
         let is_overdue = kind == "late";
-        let turns = if is_overdue {
+        let has_receipt = !matches!(kind, "bare" | "turn");
+        let turns = if is_overdue || kind == "turn" {
             TurnsTaken::Some { has_time: true }
         } else {
             TurnsTaken::NoneYet { has_time: true }
@@ -462,9 +482,7 @@ mod tests {
                 "send" => Kind::Send,
                 "sub" => Kind::Subscribe { can_be_denied: true },
                 "commit" => Kind::SessionBound,
-                _ => {
-                    Kind::Resubscribe(Restoring { has_receipt: kind != "bare", is_overdue, turns })
-                }
+                _ => Kind::Resubscribe(Restoring { has_receipt, is_overdue, turns }),
             },
             destinations: vec![format!("{prefix}{name}").leak()],
             is_named: names_b && name == "b",

@@ -22,6 +22,8 @@ pub(in crate::machine) struct Pending {
     /// When the oldest frame was queued, or when a later receipt arrived. The server handles requests
     /// in order, so it has been working on that frame since then.
     pub(in crate::machine) oldest_since: Option<Instant>,
+    /// When the transport was last read. This is recorded only while the server may never send a receipt.
+    pub(in crate::machine) read_at: Option<Instant>,
     pub(in crate::machine) marks: Marks,
 }
 
@@ -114,6 +116,7 @@ impl Pending {
 
     /// Starts the timeout of each flushed frame, for a server that may never send a receipt.
     pub(in crate::machine) fn start_first_receipt_timeouts(&mut self, now: Instant) {
+        self.read_at = Some(now);
         let flushed = self.marks.flushed;
         let frames = self.frames.values_mut().rev().skip_while(|frame| frame.end > flushed);
         for frame in frames.take_while(|frame| frame.flushed_at.is_none()) {
