@@ -2,6 +2,7 @@
 
 use core::mem;
 
+use bytes::BytesMut;
 use stomp_proto::client::{Connected, Deviation, Event, Message, ReceiptId, Tolerance};
 use stomp_proto::{CloseReason, Command, ProtocolError, Stats, Version};
 use tokio::time::Instant;
@@ -19,10 +20,30 @@ use crate::runtime::message_queue::{Put, ReceivedMessage};
 use crate::trace;
 
 impl Machine {
-    /// Takes events until there are none, or until reading pauses.
-    pub(super) fn take_events(&mut self, now: Instant) {
+    /// Decodes what has been read, including the chunks that were read ahead.
+    ///
+    /// A subscription that ends would otherwise treat messages that arrived long ago as in flight, and
+    /// a reader that polls without waiting would get none while another queue is full.
+    pub(crate) fn catch_up(
+        &mut self,
+        mut next_chunk: impl FnMut() -> Option<BytesMut>,
+        now: Instant,
+    ) {
+        loop {
+            self.take_events(Waiter::Client, now);
+            if self.is_paused() || self.close_reason.is_some() {
+                return;
+            }
+            let Some(session) = self.connection.session_mut() else { return };
+            let Some(chunk) = next_chunk() else { return };
+            session.protocol.receive(&chunk);
+        }
+    }
+
+    /// Takes events until there are none, or until reading pauses. `waiter` applies if nobody else waits.
+    pub(super) fn take_events(&mut self, waiter: Waiter, now: Instant) {
         while self.close_reason.is_none() {
-            let reading = self.decide_reading(now);
+            let reading = self.decide_reading(waiter, now);
             let (event, is_connected) = match &mut self.connection {
                 Connection::None(_) => return,
                 Connection::Opening(protocol, _) => (protocol.poll_event(now), false),
@@ -59,7 +80,7 @@ impl Machine {
     }
 
     /// Decides whether to take the next frame. The table in `reading` summarizes the rules.
-    fn decide_reading(&mut self, now: Instant) -> Reading {
+    fn decide_reading(&mut self, waiter: Waiter, now: Instant) -> Reading {
         let Some(session) = self.connection.session() else { return Reading::On };
         if session.transport == TransportState::Ending || self.has_waiting_call(session) {
             return Reading::On;
@@ -69,9 +90,9 @@ impl Machine {
         } else if self.ledger.resubscribes() > 0 || self.ledger.has_flushes() {
             // The reader of a full queue may be waiting for the status `Active`. One that flushes is
             // about to pause, and RabbitMQ closes a connection that is not read.
-            Waiter::ResubscribeOrFlush
+            Waiter::Client
         } else {
-            Waiter::Nobody
+            waiter
         };
         self.full_queues.decide(waiter, &self.subscriptions, now)
     }

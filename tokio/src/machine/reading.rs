@@ -5,7 +5,7 @@
 //! | waiting for the broker | decoding pauses                                                   |
 //! |------------------------|-------------------------------------------------------------------|
 //! | nobody                 | at the queue's capacity; see [`MessageQueue::is_full`]            |
-//! | a resubscribe or flush | at half of `max_parked_len`; see [`MessageQueue::is_near_limit`]  |
+//! | the client itself      | at half of `max_parked_len`; see [`MessageQueue::is_near_limit`]  |
 //! | another reader         | there too, for a time; see [`MessageQueue::pause_for_others`]     |
 //! | a call                 | never                                                             |
 //!
@@ -38,7 +38,8 @@ pub(crate) enum Reading {
 #[derive(Clone, Copy)]
 pub(super) enum Waiter {
     Nobody,
-    ResubscribeOrFlush,
+    /// A resubscribe, a flush, or [catching up](super::Machine::catch_up).
+    Client,
     Reader,
 }
 
@@ -75,7 +76,7 @@ impl FullQueues {
     ) -> Reading {
         let candidates = match waiter {
             Waiter::Nobody => &mut self.at_capacity,
-            Waiter::ResubscribeOrFlush => &mut self.near_limit,
+            Waiter::Client => &mut self.near_limit,
             Waiter::Reader => &mut self.holding_back,
         };
         while let Some(&by) = candidates.first() {
@@ -83,9 +84,7 @@ impl FullQueues {
                 let messages = &subscription.messages;
                 let pause = match waiter {
                     Waiter::Nobody => messages.is_full().then_some(Pause::Indefinite),
-                    Waiter::ResubscribeOrFlush => {
-                        messages.is_near_limit().then_some(Pause::Indefinite)
-                    }
+                    Waiter::Client => messages.is_near_limit().then_some(Pause::Indefinite),
                     Waiter::Reader => messages.pause_for_others(now),
                 };
                 match pause {

@@ -258,6 +258,7 @@ impl Custody {
         let was_ending = self.is_ending.swap(true, AcqRel);
         self.reader.wake();
         if !was_ending {
+            self.signals.request_catch_up();
             self.signals.notify(Notice::Neglected { subscription: self.key });
             let reason = EndReason::Unacknowledged;
             error!(destination = self.destination, %reason, "subscription ended");

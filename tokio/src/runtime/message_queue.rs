@@ -303,16 +303,14 @@ impl MessageQueue {
     /// RabbitMQ and Spring close a connection that is not read, so by default the client reads on. A
     /// call makes it decode and park all of that, and the result has to fit into half of the limit.
     pub(crate) fn read_ahead_len(&self) -> usize {
-        let state = self.lock();
-        let is_chosen = self.bounds.capacity.is_some() || self.pauses_indefinitely();
-        if is_chosen {
-            0
-        } else {
-            (self.bounds.max_parked_len / 2).saturating_sub(state.parked_len)
+        if self.bounds.capacity.is_some() || self.pauses_indefinitely() {
+            return 0;
         }
+        let total = self.custody.signals.parked_len.load(Relaxed);
+        (self.bounds.max_parked_len / 2).saturating_sub(total)
     }
 
-    /// Returns whether reading pauses for this queue although a resubscribe or flush is pending.
+    /// Returns whether reading pauses for this queue although the client itself waits for frames.
     pub(crate) fn is_near_limit(&self) -> bool {
         let state = self.lock();
         !state.has_ended() && self.exceeds_half(&state)
@@ -441,13 +439,15 @@ impl MessageQueue {
     }
 
     /// Waits for the next message. If the future is dropped, the reader no longer counts as
-    /// waiting.
+    /// waiting, but still gets the messages that have been read.
     pub(crate) async fn take(&self) -> Option<ReceivedMessage> {
         struct Reader<'a>(Option<&'a MessageQueue>);
         impl Drop for Reader<'_> {
             fn drop(&mut self) {
                 if let Some(messages) = self.0 {
-                    messages.replace_reader(&mut messages.lock(), None);
+                    if messages.replace_reader(&mut messages.lock(), None).is_some() {
+                        messages.custody.signals.request_catch_up();
+                    }
                 }
             }
         }

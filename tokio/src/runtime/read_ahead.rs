@@ -58,6 +58,15 @@ impl<T: Transport> ReadAhead<T> {
         self.end.is_some()
     }
 
+    pub(super) fn next_chunk(&mut self) -> Option<BytesMut> {
+        let chunk = self.chunks.pop_front()?;
+        self.len -= chunk.parked_len();
+        if self.chunks.is_empty() {
+            self.chunks = VecDeque::new();
+        }
+        Some(chunk.bytes)
+    }
+
     /// Reads what has arrived, while the chunks take less than `max_len` bytes. Returns whether it has
     /// read anything. Otherwise it has reached the limit, or the transport will wake the task.
     pub(super) fn fill(&mut self, cx: &mut Context<'_>, max_len: usize) -> bool {
@@ -98,14 +107,10 @@ impl<T: Transport> Transport for ReadAhead<T> {
         cx: &mut Context<'_>,
         inbox: &mut BytesMut,
     ) -> Poll<io::Result<Received>> {
-        let Some(chunk) = self.chunks.pop_front() else {
+        let Some(chunk) = self.next_chunk() else {
             return self.end.take().map_or_else(|| self.inner.poll_read(cx, inbox), Poll::Ready);
         };
-        self.len -= chunk.parked_len();
-        if self.chunks.is_empty() {
-            self.chunks = VecDeque::new();
-        }
-        inbox.unsplit(chunk.bytes);
+        inbox.unsplit(chunk);
         Poll::Ready(Ok(Received::Data))
     }
 

@@ -24,6 +24,7 @@ pub(crate) struct Signals {
     waiting_readers: AtomicUsize,
     /// How many bytes the message queues have parked together.
     pub(crate) parked_len: AtomicUsize,
+    needs_catch_up: AtomicBool,
     notices: Mutex<Vec<Notice>>,
     has_notices: AtomicBool,
     /// The number of the current session, or 0 if there is none.
@@ -64,6 +65,7 @@ impl Signals {
             readers: Notify::new(),
             waiting_readers: AtomicUsize::new(0),
             parked_len: AtomicUsize::new(0),
+            needs_catch_up: AtomicBool::new(false),
             notices: Mutex::default(),
             has_notices: AtomicBool::new(false),
             session: AtomicU64::new(0),
@@ -104,6 +106,15 @@ impl Signals {
 
     pub(crate) fn has_waiting_reader(&self) -> bool {
         self.waiting_readers.load(Relaxed) > 0
+    }
+
+    /// Makes the machine [catch up](crate::machine::Machine::catch_up) before its next instruction.
+    pub(crate) fn request_catch_up(&self) {
+        self.needs_catch_up.store(true, Release);
+    }
+
+    pub(crate) fn take_catch_up(&self) -> bool {
+        self.needs_catch_up.load(Relaxed) && self.needs_catch_up.swap(false, Acquire)
     }
 
     /// Wakes the connection task to handle a notice.

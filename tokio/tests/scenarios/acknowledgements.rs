@@ -125,7 +125,8 @@ async fn ack_is_stale_on_rabbitmq_after_the_subscription_ends() {
             _ => connection.confirm_call(client.send("/b")).await.0.unwrap(),
         }
         assert_eq!((job.is_stale(), job.ack().await), (true, Err(Error::Stale)), "{end}");
-        assert!(!confirm_all(&mut connection).await.contains("ACK"), "{end}");
+        let frames = confirm_all(&mut connection).await;
+        assert!(!frames.split(' ').any(|frame| frame.starts_with("ACK")), "{end}: {frames}");
     }
 }
 

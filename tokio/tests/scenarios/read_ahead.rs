@@ -1,9 +1,13 @@
 //! While a slow reader pauses decoding, the client keeps reading the socket, up to one bound.
 
-use stomp_tokio::{Client, Overflow, Subscribe, Subscription, SubscriptionStatus};
+use futures_util::{FutureExt, StreamExt};
+use stomp_tokio::{AckMode, Client, Overflow, Subscribe, Subscription, SubscriptionStatus};
 use tokio::time::timeout;
 
-use crate::peer::{Connection, Peer, config, run_until_idle, secs, start, within_a_second};
+use crate::acknowledgements::confirm_all;
+use crate::peer::{
+    Connection, Peer, RABBITMQ, config, run_until_idle, secs, start, start_as, within_a_second,
+};
 
 const LIMIT: usize = 400_000;
 
@@ -78,6 +82,71 @@ async fn call_can_decode_all_that_was_read_ahead() {
         });
         assert_eq!((result, feed.end_reason()), (Ok(()), None), "{body_len}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_subscriptions_read_ahead_no_more_after_a_call_has_parked_half_of_the_limit() {
+    let (client, _peer, mut connection, feeds) = subscribe(2, |feed| feed).await;
+    // Only the first subscription stops the decoding, and only the second one has a backlog.
+    for number in 0..64 {
+        connection.write(&message(1, number, 1)).await;
+    }
+    let (result, ()) = tokio::join!(within_a_second(client.send("/a")), async {
+        for number in 0..64 + 170 {
+            connection.write(&message(2, number, 1000)).await;
+        }
+        connection.confirm().await;
+    });
+    assert_eq!((result, feeds[1].end_reason()), (Ok(()), None));
+    let (sent, _) = flood(&mut connection, 1, 1000).await;
+    assert!(sent <= 85, "{sent}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn ending_a_subscription_returns_the_jobs_that_were_read_ahead() {
+    for is_dropped in [false, true] {
+        let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+        let jobs = client.subscribe("/queue/a").ack_mode(AckMode::ClientIndividual);
+        let jobs = connection.confirm_subscribe(jobs).await;
+        for number in 0..500 {
+            connection.deliver("1", &format!("{number:0200}")).await;
+        }
+        run_until_idle().await;
+        if is_dropped {
+            drop(jobs);
+        } else {
+            tokio::spawn(jobs.unsubscribe());
+        }
+        assert_eq!(confirm_all(&mut connection).await.matches("NACK").count(), 500);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn drain_delivers_what_was_read_ahead() {
+    for mode in [AckMode::Auto, AckMode::ClientIndividual] {
+        let (client, _peer, mut connection) = start(config().receipts(false)).await;
+        let mut feed = client.subscribe("/topic/a").ack_mode(mode).await.unwrap();
+        for number in 0..500 {
+            connection.deliver("1", &format!("{number:0200}")).await;
+        }
+        run_until_idle().await;
+        feed.drain();
+        run_until_idle().await;
+        assert_eq!(within_a_second(feed.count()).await, 500, "{mode:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_that_polls_without_waiting_gets_its_message_beside_a_full_subscription() {
+    let (_client, _peer, mut connection, mut feeds) = subscribe(2, |feed| feed).await;
+    for number in 0..100 {
+        connection.write(&message(1, number, 1000)).await;
+    }
+    connection.write(&message(2, 0, 1)).await;
+    run_until_idle().await;
+    assert!(feeds[1].recv().now_or_never().is_none());
+    run_until_idle().await;
+    assert!(feeds[1].recv().now_or_never().is_some());
 }
 
 #[tokio::test(start_paused = true)]
