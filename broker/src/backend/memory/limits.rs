@@ -26,8 +26,9 @@ pub struct MemoryLimits {
     /// can hold only its share, `max_len / 4 / max_queues` (16 KiB by default). A client that fills
     /// queues therefore does not block the others. A request may take at most half.
     ///
-    /// A dead letter takes over the memory of the rejected message. It waits for memory only above three
-    /// quarters, and only if it needs more than it frees or leaves a queue that is within its share.
+    /// A dead letter takes over the memory of the rejected message. If that was accepted within the first
+    /// half, the letter waits only for what it needs beyond that, above five eighths. Otherwise it waits
+    /// like any other message.
     pub max_len: usize,
     /// How long a SEND to a full queue may wait before its session ends. Default: 30 s.
     pub max_wait: Duration,

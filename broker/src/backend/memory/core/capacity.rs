@@ -5,9 +5,9 @@
 //! | in use, up to | accepted |
 //! |---|---|
 //! | 1/2 (the pool) | any message |
-//! | 5/8 | a worker's messages for the queue that it consumes, and a request whose turn has come |
-//! | 3/4 | messages for an exclusive queue or for an empty queue with a consumer, and dead letters |
-//! | all | messages that fit into their queue's share, and a backlog's dead letters that add nothing |
+//! | 5/8 | a worker's messages for the queue that it consumes, a request whose turn has come, and dead letters from the pool |
+//! | 3/4 | messages for an exclusive queue, or for an empty queue with a consumer |
+//! | all | messages that fit into their queue's share, and dead letters from the pool that add nothing |
 //!
 //! [`Memory`](crate::backend::Memory#slow-subscribers) describes which queues overflow.
 
@@ -190,17 +190,14 @@ impl Store {
         if len + demand.bytes <= limits.share() {
             return limits.max_len;
         }
-        match sender.replaced {
-            Some(Replaced { is_backlog: true, .. }) if total == 0 => return limits.max_len,
-            // A queue can refill its share at any time. If that could move on without a bound, a worker
-            // that rejects every job would fill the shares of all other queues.
-            Some(_) => return limits.pool_for_consumers(),
-            None => {}
+        let is_from_pool = sender.replaced.is_some_and(|replaced| replaced.is_in_pool);
+        if is_from_pool && total == 0 {
+            return limits.max_len;
         }
         let is_worker =
             demand.queue.is_some_and(|queue| self.allowances.may_exceed(sender.session, queue.id));
         let mut ceiling = limits.pool();
-        if is_worker || sender.has_memory_turn {
+        if is_worker || is_from_pool || sender.has_memory_turn {
             ceiling += limits.max_excess();
         }
         let Some(queue) = demand.queue else { return ceiling };

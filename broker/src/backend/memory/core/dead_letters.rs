@@ -13,8 +13,9 @@ use crate::backend::memory::step::MemoryStep;
 pub(super) struct Replaced {
     /// The memory that they free, in bytes.
     pub(super) bytes: usize,
-    /// Whether each of their queues holds more than its share.
-    pub(super) is_backlog: bool,
+    /// Whether each of them was accepted before the pool was full. A later message uses memory that is
+    /// reserved for active queues, which its dead letter would keep for good.
+    pub(super) is_in_pool: bool,
 }
 
 impl Store {
@@ -34,14 +35,26 @@ impl Store {
     /// Returns what the dead letters of a request replace, or `None` if it has none.
     pub(super) fn replaced_by(&self, steps: &[MemoryStep]) -> Option<Replaced> {
         let routed = self.rejected(steps).filter(|(queue, _)| queue.dead_letters.is_some());
-        let each = routed.map(|(queue, message)| Replaced {
+        let each = routed.map(|(_, message)| Replaced {
             bytes: message.freed_by_removal(),
-            is_backlog: queue.bytes() > self.limits.share(),
+            is_in_pool: message.is_in_pool(),
         });
         each.reduce(|all, one| Replaced {
             bytes: all.bytes + one.bytes,
-            is_backlog: all.is_backlog && one.is_backlog,
+            is_in_pool: all.is_in_pool && one.is_in_pool,
         })
+    }
+
+    /// Marks the messages of a request that is about to be executed, unless the pool is already full.
+    pub(super) fn mark_in_pool(&self, steps: &[MemoryStep]) {
+        if self.usage.bytes() > self.limits.pool() {
+            return;
+        }
+        for step in steps {
+            if let MemoryStep::Publish { message } = step {
+                message.set_in_pool();
+            }
+        }
     }
 
     fn rejected(&self, steps: &[MemoryStep]) -> impl Iterator<Item = (&Queue, &StoredMessage)> {

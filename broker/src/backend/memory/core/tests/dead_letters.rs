@@ -50,10 +50,24 @@ fn backlog_becomes_dead_letters_however_much_memory_is_in_use() {
     }
 }
 
+#[test]
+fn dead_letter_of_a_backlog_can_be_rejected_again() {
+    let (mut store, worker) = store_with_worker(&TO_DEAD);
+    let first = store.open(Arc::default());
+    let to_jobs = [TO_DEAD[0], TO_DEAD[1], ("x-dead-letter-routing-key", "jobs")];
+    add_subscription(&mut store, first, "/queue/first", &to_jobs);
+    assert_eq!(fill(&mut store, first, "/amq/queue/first", JOB_LEN, 1), 1);
+    use_memory(&mut store, 750_000);
+    for session in [first, worker] {
+        let job = fetch(&mut store, session).unwrap();
+        assert_eq!(reject(&mut store, session, vec![job]), Some(Ok(())));
+    }
+}
+
 /// A small message for an empty queue is accepted up to the limit, so without a bound these rounds
 /// would move all memory into the dead-letter queue.
 #[test]
-fn worker_that_rejects_every_new_job_leaves_the_last_quarter_to_others() {
+fn worker_that_rejects_every_new_job_leaves_the_second_half_to_others() {
     let (mut store, worker) = store_with_worker(&TO_DEAD);
     let sender = store.open(Arc::default());
     loop {
@@ -63,7 +77,7 @@ fn worker_that_rejects_every_new_job_leaves_the_last_quarter_to_others() {
             break;
         }
     }
-    assert!((750_000..752_000).contains(&store.usage.bytes()), "{}", store.usage.bytes());
+    assert!((500_000..502_000).contains(&store.usage.bytes()), "{}", store.usage.bytes());
     assert_eq!(fill(&mut store, sender, "/queue/other", 1000, 1), 1);
 
     let reader = subscribe(&mut store, "/amq/queue/dead");
@@ -75,7 +89,7 @@ fn worker_that_rejects_every_new_job_leaves_the_last_quarter_to_others() {
 
 #[test]
 fn dead_letter_for_several_queues_needs_memory_for_its_further_entries() {
-    for (level, expected) in [(625_000, Some(Ok(()))), (750_000, None)] {
+    for (level, expected) in [(500_000, Some(Ok(()))), (625_000, None)] {
         let (mut store, worker) =
             store_with_worker(&[("ack", "client"), ("x-dead-letter-exchange", "amq.fanout")]);
         for _ in 0..2 {
