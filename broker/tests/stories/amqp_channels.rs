@@ -2,8 +2,11 @@
 
 #![cfg(unix)]
 
+use lapin::types::AMQPValue;
+
 use crate::admin::connections;
 use crate::amqp::{rabbitmqctl, start, start_with_parameter};
+use crate::amqp_load::start_program;
 use crate::amqp_promises::{declare, receive_acks, send_jobs, subscribe_frame, text};
 use crate::amqp_refused_subscribe::{RESUME, STALL};
 use crate::amqp_stalls::{assert_no_job_is_left, next_jobs, quorum_worker};
@@ -51,6 +54,81 @@ async fn channel_is_reused_after_its_last_ack_and_closed_with_its_private_queue(
     wire.request(UNSUBSCRIBE).await;
     assert_channels(2).await;
     wire.request(DISCONNECT).await;
+}
+
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn subscriptions_to_one_queue_share_a_channel_until_the_last_one_ends() {
+    let broker = start().await;
+    let mut wire = log_in(&broker).await;
+    let first = receive_one(&mut wire, "/queue/a", "").await;
+    wire.request(&subscribe(1, "/queue/a", "")).await;
+    assert_channels(2).await;
+
+    wire.request(UNSUBSCRIBE).await;
+    wire.request(&settle("ACK", &first, "")).await;
+    wire.request(&subscribe(2, "/queue/b", "")).await;
+    assert_channels(3).await;
+
+    wire.request("UNSUBSCRIBE\nid:1\nreceipt:r\n\n\0").await;
+    wire.request(&subscribe(3, "/queue/c", "")).await;
+    assert_channels(3).await;
+    wire.request(DISCONNECT).await;
+}
+
+/// Declares the quorum queue `a` with one job, which it drops when that is requeued a second time.
+async fn declare_with_one_job(broker: &TestBroker) {
+    declare(&[("x-queue-type", text("quorum")), ("x-delivery-limit", AMQPValue::LongInt(1))]).await;
+    send_jobs(broker, "/amq/queue/a", 1).await;
+}
+
+/// With a channel each, every channel that closes would pass the job to the next subscription.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn job_is_requeued_once_however_a_session_with_many_subscriptions_ends() {
+    for ending in ["disconnect", "close", "kill"] {
+        let broker = start().await;
+        declare_with_one_job(&broker).await;
+        let (process, address) = start_program();
+        let mut worker = Wire::open(address).await;
+        worker.send("CONNECT\naccept-version:1.2\nhost:/\n\n\0").await;
+        assert!(worker.receive().await.starts_with("CONNECTED\n"));
+        worker.send(&subscribe_frame(0, "/amq/queue/a", Some(1))).await;
+        worker.receive().await;
+        for id in 1..25 {
+            worker.request(&subscribe(id, "/amq/queue/a", "prefetch-count:1\n")).await;
+        }
+        match ending {
+            "disconnect" => {
+                worker.request(DISCONNECT).await;
+            }
+            "close" => worker.close().await,
+            _ => drop(process),
+        }
+        assert_eq!(next_jobs(&broker, 1).await, [0], "{ending}");
+    }
+}
+
+/// The second subscription has another channel, because it is in `auto` mode or follows UNSUBSCRIBE.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn job_is_requeued_once_if_a_session_has_two_channels_for_its_queue() {
+    for second in [
+        "SUBSCRIBE\nid:1\ndestination:/amq/queue/a\nreceipt:r\n\n\0".to_owned(),
+        format!("UNSUBSCRIBE\nid:0\n\n\0{}", subscribe(1, "/amq/queue/a", "")),
+    ] {
+        // Without the cancellation, the outcome depends on which channel RabbitMQ closes first.
+        for _ in 0..5 {
+            let broker = start().await;
+            declare_with_one_job(&broker).await;
+            let mut worker = broker.session().await;
+            worker.send(&subscribe_frame(0, "/amq/queue/a", Some(1))).await;
+            worker.receive().await;
+            worker.request(&second).await;
+            worker.request(DISCONNECT).await;
+            assert_eq!(next_jobs(&broker, 1).await, [0], "{second}");
+        }
+    }
 }
 
 /// Opens `count` subscriptions to a topic, and commits an ACK for each together with two SENDs.

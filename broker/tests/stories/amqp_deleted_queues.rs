@@ -154,3 +154,24 @@ async fn late_settlement_spares_a_new_queue_with_the_same_name() {
         }
     }
 }
+
+/// The subscription `1` outlives its queue, so the new one must not share its channel.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn late_ack_spares_a_new_queue_if_the_deleted_one_had_two_subscriptions() {
+    const DURABLE: &str = "x-queue-name:shared\ndurable:true\nauto-delete:false\n";
+    let broker = start().await;
+    let mut wire = broker.session().await;
+    let old = receive_one(&mut wire, "/topic/a", DURABLE).await;
+    wire.request(&subscribe(1, "/topic/a", DURABLE)).await;
+    let again = subscribe(0, "/topic/a", DURABLE).replace("receipt:r\n", "");
+    let end = "UNSUBSCRIBE\nid:1\nreceipt:r\n\n\0";
+    wire.request(&format!("UNSUBSCRIBE\nid:0\ndurable:true\n\n\0{again}{end}")).await;
+    wire.send("SEND\ndestination:/topic/a\n\nnew\0").await;
+    wire.receive().await;
+    wire.request(&settle("ACK", &old, "")).await;
+    disconnect(wire).await;
+
+    let mut next = broker.subscriber("/amq/queue/shared").await;
+    assert_eq!(next.bodies(1).await, ["new"]);
+}
