@@ -6,7 +6,6 @@ extern crate alloc;
 
 mod back_pressure;
 mod cut_off;
-mod driver_rules;
 mod error_advice;
 mod header_text;
 mod heart_beats;
