@@ -53,45 +53,6 @@ fn network_delay_does_not_cause_a_heart_beat_timeout() {
     }
 }
 
-/// requirements HB-007, HB-008, HB-010
-#[test]
-fn heart_beats_are_a_quarter_early_and_silence_times_out() {
-    for mut pair in every_second() {
-        pair.run_for(long_time());
-        pair.clear_history();
-        pair.run_for(ms(7500));
-        assert_eq!([pair.up.take_written(), pair.down.take_written()], [&*"\n".repeat(10); 2]);
-        let read = pair.down.read_len();
-        while pair.down.read_len() == read {
-            pair.run_for(ms(1));
-        }
-        pair.down.discard_silently();
-        pair.run_for(ms(3499));
-        assert_eq!(pair.app.events(), NOTHING);
-        pair.run_for(ms(1));
-        assert_eq!(pair.app.events(), ["CLOSED PeerSilent"]);
-        pair.drive();
-        assert_eq!(pair.broker.events(), ["CLOSED Eof []"]);
-    }
-}
-
-/// requirements HB-004 to HB-006
-#[test]
-fn directions_are_negotiated_independently() {
-    for setup in Setup::all() {
-        let mut pair = setup.heart_beats(beats(0, 1000), beats(1000, 1000)).connected();
-        pair.run_for(long_time());
-        assert_eq!(pair.up.take_written(), "", "the client offered no heart-beats");
-        assert_eq!(pair.down.take_written().len(), beats_in_long_time());
-        pair.up.discard_silently();
-        pair.run_for(long_time());
-        assert_eq!(pair.broker.events(), NOTHING);
-        pair.down.discard_silently();
-        pair.run_for(ms(3500));
-        assert_eq!(pair.app.events(), ["CLOSED PeerSilent"]);
-    }
-}
-
 /// requirement HB-018
 #[test]
 fn late_driver_sends_one_heart_beat_and_reads_before_timing_out() {

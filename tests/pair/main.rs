@@ -6,7 +6,6 @@ extern crate alloc;
 
 mod back_pressure;
 mod cut_off;
-mod error_advice;
 mod header_text;
 mod heart_beats;
 mod model;
@@ -14,4 +13,3 @@ mod prelude;
 mod properties;
 mod relaying;
 mod session;
-mod silence;

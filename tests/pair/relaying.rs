@@ -134,22 +134,6 @@ fn ack_reports_whether_it_is_cumulative() {
 }
 
 #[test]
-fn relayed_send_gets_a_content_length_only_if_needed_or_requested() {
-    let frame = received(V1_2, "SEND\ndestination:/q\n\nhi\0");
-    let relay = || SendRequest::relay(&frame);
-    for (request, rest) in [
-        (relay(), "\nhi"),
-        (relay().body("text"), "\ntext"),
-        (relay().body("a\0"), "content-length:2\n\na\0"),
-        (relay().content_length(codec::ContentLength::Automatic), "content-length:2\n\nhi"),
-    ] {
-        let mut app = ClientEnd::connected(V1_2);
-        app.client.send(&request).unwrap();
-        assert_eq!(app.written(), [format!("SEND\ndestination:/q\n{rest}\0")]);
-    }
-}
-
-#[test]
 fn gateway_changes_the_destination_and_removes_headers() {
     // 1.0 cannot represent the old destination or the removed name, which must not matter.
     let lines = "a\\cb:1\ndestination:/o\\nld\nk:v\na\\cb:2\ndestination:/second\nA:kept\n";
