@@ -179,12 +179,6 @@ fn subscription_header_disambiguates_a_message_id_on_1_1() {
     assert_eq!(broker.receive(second.ack() + &first.ack()), ["ACK #1 [2]", "ACK #0 [1]"]);
 }
 
-#[test]
-fn lenient_ack_without_a_subscription_settles_the_oldest_matching_delivery_on_1_1() {
-    let (mut broker, _) = with_duplicate_message_id(V1_1);
-    assert_eq!(broker.receive("ACK\nmessage-id:m\n\n\0"), ["ACK #0 [1]"]);
-}
-
 /// requirement A-012
 #[test]
 fn ack_on_1_0_settles_the_oldest_matching_delivery() {

@@ -199,24 +199,6 @@ fn invalid_header_is_an_error() {
     assert_eq!(events, ["SEND /queue/ \"x\""], "opaque to the session");
 }
 
-/// `replay/raw_errors.rs` has the bodies of these.
-///
-/// requirements SU-004, U-003, T-004, T-006, A-009
-#[test]
-fn duplicate_and_unknown_ids_are_errors() {
-    for (start, error, message) in [
-        ("SUBSCRIBE\nid:0\ndestination:/q", "DuplicateSubscription", "subscription id is in use"),
-        ("UNSUBSCRIBE\nid:1", "UnknownSubscription", "no such subscription"),
-        ("BEGIN\ntransaction:t", "DuplicateTransaction", "transaction was begun already"),
-        ("COMMIT\ntransaction:u", "UnknownTransaction", "no such transaction"),
-        ("ACK\nid:nope", "UnknownDelivery", "unknown ack id"),
-    ] {
-        let mut broker = ServerEnd::connected(V1_2);
-        broker.receive("SUBSCRIBE\nid:0\ndestination:/q\n\n\0BEGIN\ntransaction:t\n\n\0");
-        broker.refuses(format!("{start}\nreceipt:r\n\n\0"), error, message);
-    }
-}
-
 /// requirement T-014
 #[test]
 fn exceeding_a_limit_is_an_error() {

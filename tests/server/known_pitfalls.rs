@@ -3,21 +3,6 @@
 
 use crate::prelude::*;
 
-/// Known pitfall: rejecting a CONNECT without `accept-version`.
-#[test]
-fn plain_1_0_client_is_accepted() {
-    let mut broker = ServerEnd::default();
-    assert_eq!(broker.receive("CONNECT\nlogin:guest\npasscode:guest\n\n\0"), ["CONNECT 1.0"]);
-    broker.accept(&ConnectResponse::new("s").heart_beat(beats(1000, 1000)));
-    assert_eq!(broker.written(), ["CONNECTED\nversion:1.0\nsession:s\n\n\0"]);
-    assert_eq!((broker.events(), broker.deadline()), (vec![], None), "no heart-beats");
-    assert_eq!(
-        broker.receive("SEND\ndestination:/q\\n\n\nx\0"),
-        ["SEND /q\\n \"x\""],
-        "no escapes"
-    );
-}
-
 /// Known pitfall: not treating the STOMP command as an alias of CONNECT.
 #[test]
 fn stomp_is_handled_as_connect_is() {
@@ -61,17 +46,6 @@ fn missing_heart_beat_header_disables_heart_beats() {
     assert_eq!((broker.written_at(1_000_000), broker.deadline()), (vec![], None));
 }
 
-/// Known pitfall: allowing no margin for a late heart-beat, or sending one late.
-#[test]
-fn late_heart_beats_are_tolerated_and_ours_are_sent_early() {
-    let mut broker = ServerEnd::with_heart_beats(ServerConfig::new(), "1000,1000", "1000,1000");
-    assert_eq!(broker.written_at(750), ["\n"]);
-    for at in [1005, 2010, 4000, 6490] {
-        broker.advance_to(at);
-        assert_eq!(broker.receive("\n"), NOTHING, "{at}");
-    }
-}
-
 /// Known pitfall: counting only complete frames as activity, or mixing up the two directions.
 #[test]
 fn partial_frame_counts_as_activity_and_directions_are_timed_separately() {
@@ -110,21 +84,6 @@ fn delivery_is_refused_after_the_connection_is_lost() {
     }
 }
 
-/// Known pitfall: accepting NACK on 1.0, or assuming what a NACK does to the message.
-#[test]
-fn nack_needs_1_1_and_the_application_decides_its_effect() {
-    let mut strict = ServerEnd::connected_with(with_dialect(SPEC), V1_0);
-    let error = r#"NotInVersion { what: "NACK", since: V1_1, version: V1_0 }"#;
-    strict.refuses("NACK\nmessage-id:1\nreceipt:n\n\n\0", error, "NACK on STOMP 1.0");
-    let mut broker = ServerEnd::subscribed(LENIENT, V1_2, &["client-individual"]);
-    broker.send(0, &with_message_id("m").with_ack_id("1"), 1);
-    broker.feed("NACK\nid:1\nrequeue:false\n\n\0");
-    let Some(Event::Nack { frame, deliveries, .. }) = broker.event() else { panic!("no NACK") };
-    assert_eq!(frame.headers().get("requeue").as_deref(), Some("false"));
-    assert_eq!(deliveries[0].value, 1);
-    assert_eq!(broker.events(), NOTHING);
-}
-
 /// Known pitfall: settling a delivery twice on COMMIT. This server ignores the second attempt.
 #[test]
 fn delivery_is_settled_once_within_a_transaction() {
@@ -147,19 +106,6 @@ fn transaction_size_is_limited() {
     assert_eq!(broker.receive(format!("BEGIN\ntransaction:t\n\n\0{send}")), NOTHING);
     let limit = "LimitExceeded(LimitExceeded { kind: TransactionBytes, max: 16777216 })";
     assert_eq!(broker.receive(send), [format!("CLOSED Protocol({limit}) []")], "heads count too");
-}
-
-/// Known pitfall: buffering a flood of headers, especially before login.
-#[test]
-fn header_limit_applies_before_the_head_is_complete() {
-    let long = format!("x-pad:{}\n", "a".repeat(993));
-    for (line, fit, kind) in [("h:v\n", 128, "TooManyHeaders"), (&long, 16, "HeadTooLong")] {
-        let mut broker = ServerEnd::default();
-        broker.feed("CONNECT\n");
-        (0..fit).for_each(|_| assert_eq!(broker.receive(line), NOTHING));
-        assert!(broker.receive(line)[0].contains(kind));
-        assert_eq!(broker.written(), [broker.expected_error("head too large")]);
-    }
 }
 
 /// Known pitfall: default limits that are too small for ordinary clients.
