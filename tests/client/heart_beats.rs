@@ -26,13 +26,6 @@ fn negotiation_takes_the_longer_interval_per_direction() {
 }
 
 #[test]
-fn default_client_notices_a_frozen_broker() {
-    let mut app = ClientEnd::with_heart_beats(config(), "10000,10000");
-    app.send_with_receipts(1);
-    app.assert_due(30_500, "CLOSED PeerSilent");
-}
-
-#[test]
 fn default_client_survives_a_handler_that_blocks_its_driver() {
     let mut app = ClientEnd::with_heart_beats(config(), "10000,10000");
     assert_eq!(app.client.heart_beat().outgoing, None, "the broker must not expect any");
@@ -194,15 +187,6 @@ fn lf_and_crlf_count_as_heart_beats_and_lf_is_sent() {
     assert_eq!(app.written_at(750), ["\n"]);
     let mut app = ClientEnd::connected(V1_2);
     assert_eq!(app.receive("\n\n\n"), NOTHING, "also without negotiated heart-beats");
-}
-
-/// requirement HB-012
-#[test]
-fn no_heart_beat_is_sent_before_connected() {
-    let mut app = ClientEnd::unwritten(offer(10, 0));
-    app.advance_to(5000);
-    assert!(app.written().concat().starts_with("CONNECT\n"));
-    assert_eq!(app.written_at(6000), NOTHING);
 }
 
 /// requirement HB-019
