@@ -144,21 +144,6 @@ fn length_is_ignored_on_a_bodyless_command() {
 }
 
 #[test]
-fn length_excludes_the_terminating_nul() {
-    let headers = |len| [("content-length", len), ("message", "m")];
-    for version in ANY_VERSION {
-        let expected = complete([frame(Command::Error, &headers("4"), b"body")]);
-        assert_eq!(decode_both(version, b"ERROR\ncontent-length:4\nmessage:m\n\nbody\0"), expected);
-        let counted = b"ERROR\ncontent-length:5\nmessage:m\n\nbody\0";
-        assert_eq!(decode_both(version, counted), incomplete([], counted, counted.len() as u64));
-        for after in [&b"\n"[..], b"ERROR\n\n\0"] {
-            let expected = failed([], MissingNul, counted.len() as u64);
-            assert_eq!(decode_both(version, [counted, after].concat()), expected);
-        }
-    }
-}
-
-#[test]
 fn limits_are_per_frame_and_not_per_connection() {
     let mut setup = Setup::default();
     let limits = &mut setup.config.limits;

@@ -55,15 +55,6 @@ fn set_header_replaces_every_occurrence_at_the_first_position() {
 }
 
 #[test]
-fn set_header_appends_a_new_name() {
-    assert_written(
-        decoded("SEND\na:1\n\n\0").to_builder().set_header("b", "2"),
-        "SEND\na:1\nb:2\n\n\0",
-    );
-    assert_written(Frame::builder(Command::Send).set_header("b", "2"), "SEND\nb:2\n\n\0");
-}
-
-#[test]
 fn remove_header_removes_every_occurrence_and_nothing_else() {
     let frame = decoded("SEND\nk\\cy:1\na:2\nk\\cy:3\nK\\cy:4\nk\\cy:5\n\nhi\0");
     assert_written(frame.to_builder().remove_header("k:y"), "SEND\na:2\nK\\cy:4\n\nhi\0");

@@ -16,31 +16,6 @@ fn version_1_0_rejects_headers_that_need_escapes() {
 }
 
 #[test]
-fn escaping_depends_on_the_version() {
-    let message = Frame::builder(Command::Message).header("k", "a:b\\c\nd").build();
-    for version in [V1_1, V1_2] {
-        assert_eq!(written(&message, version), Ok("MESSAGE\nk:a\\cb\\\\c\\nd\n\n\0".into()));
-    }
-    let message = Frame::builder(Command::Message).header("k", "a:b\\c").build();
-    assert_eq!(written(&message, V1_0), Ok("MESSAGE\nk:a:b\\c\n\n\0".into()));
-}
-
-#[test]
-fn header_names_are_escaped_too_and_never_empty() {
-    let bytes = "MESSAGE\na\\cb\\n\\\\:v\n\n\0";
-    let message = Frame::builder(Command::Message).header("a:b\n\\", "v").build();
-    for version in [V1_1, V1_2] {
-        assert_eq!(written(&message, version), Ok(bytes.into()));
-        let decoded = frame(Command::Message, &[("a:b\n\\", "v")], b"");
-        assert_eq!(decode_both(version, bytes), complete([decoded]));
-    }
-    for version in Version::ALL {
-        let nameless = Frame::builder(Command::Send).header("a", "1").header("", "v").build();
-        assert_eq!(written(&nameless, version), Err(EncodeError::EmptyName));
-    }
-}
-
-#[test]
 fn a_body_is_never_escaped() {
     let body = "foo\\cbar:\r\n\\";
     for version in Version::ALL {

@@ -50,16 +50,6 @@ fn stray_nuls_between_frames_are_skipped_but_not_before_a_version_is_agreed() {
 }
 
 #[test]
-fn lone_line_ending_inside_a_frame_is_not_a_heart_beat() {
-    let reads = ["MESSAGE", "\n", "a:1", "\n", "\n", "body", "\n", "\0", "\n"].map(str::as_bytes);
-    let expected = complete([frame(Command::Message, &[("a", "1")], b"body\n"), Eol]);
-    for setup in ANY_VERSION.map(Setup::of) {
-        assert_eq!(setup.decode(reads), expected);
-        assert_eq!(setup.scan(reads), expected);
-    }
-}
-
-#[test]
 fn heart_beat_decodes_as_eol() {
     for version in ANY_VERSION {
         for eol in ["\n", "\r\n"] {

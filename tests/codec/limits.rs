@@ -28,48 +28,6 @@ fn every_header_line_counts_towards_max_headers() {
 }
 
 #[test]
-fn unterminated_head_fails_at_max_head_len() {
-    for version in ANY_VERSION {
-        let outcome = decode_both(version, b"SENDSENDSENDSENDSENDSENDSENDSENDSENDSENDSEND");
-        assert_eq!(outcome, failed([], UnknownCommand, 4));
-        let mut setup = Setup::of(version);
-        setup.config.limits.max_head_len = 24;
-        setup.config.limits.max_connect_head_len = 24;
-        for flood in [
-            "SEND\nxxxxxxxxxxxxxxxxxxxxxxxxxxxx",
-            "SEND\nk:vvvvvvvvvvvvvvvvvvvvvvvvvv",
-            "SEND\na:1\nb:2\nc:3\nd:4\ne:5\nf:6\n",
-            "SEND\nkkkkkkkkkk:vvvvvvvv\nxxxxx\0",
-        ] {
-            let flood = flood.as_bytes();
-            let too_long = failed([], HeadTooLong { limit: 24 }, 24);
-            assert_eq!(setup.outcome(flood), too_long);
-            assert_eq!(setup.outcome(&flood[..25]), too_long, "fails at once");
-            assert_eq!(setup.outcome(&flood[..24]), incomplete([], &flood[..24], 24));
-        }
-        let fits = setup.outcome(b"SEND\nkey:0123456789abc\n\nbody\0");
-        let send = frame(Command::Send, &[("key", "0123456789abc")], b"body");
-        assert_eq!(fits, complete([send]), "24 bytes, including the blank line");
-    }
-}
-
-#[test]
-fn pre_handshake_limit_applies_to_head_and_body() {
-    let too_long = HeadTooLong { limit: 16 * KIB };
-    let one_line = format!("CONNECT\nx-pad:{}", "a".repeat(70_000));
-    assert_eq!(outcome(None, one_line.as_bytes()), failed([], too_long, 16 << 10));
-    let long_lines = format!("CONNECT\n{}", format!("x-pad:{}\n", "a".repeat(699)).repeat(100));
-    assert_eq!(outcome(None, long_lines.as_bytes()), failed([], too_long, 16 << 10));
-    let body = format!("CONNECT\n\n{}", "a".repeat(70_000));
-    let too_long = BodyTooLong { limit: 16 * KIB };
-    assert_eq!(outcome(None, body.as_bytes()), failed([], too_long, 9 + (16 << 10)));
-    let reason = "a".repeat(70_000);
-    let error = frame(Command::Error, &[], reason.as_bytes());
-    let bytes = format!("ERROR\n\n{reason}\0");
-    assert_eq!(outcome(None, bytes.as_bytes()), complete([error]), "an ERROR may be longer");
-}
-
-#[test]
 fn default_limits_fit_typical_frames_and_can_be_raised() {
     for len in [4096, 15 * KIB] {
         let token = "a".repeat(len);

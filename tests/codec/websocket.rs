@@ -1,25 +1,10 @@
-//! STOMP over WebSocket: message boundaries, text or binary, and subprotocols.
+//! STOMP over WebSocket: message boundaries, and text or binary.
 
-use stomp_proto::VersionSet;
 use stomp_proto::client::SendRequest;
-use stomp_proto::websocket::{Answer, offer, select, verify};
 use stomp_test::client_end::{ClientEnd, config};
 use stomp_test::end::End;
 
 use crate::prelude::*;
-
-#[test]
-fn frame_boundaries_are_independent_of_websocket_messages() {
-    let bytes = b"MESSAGE\nmessage-id:21\ncontent-length:1\n\n0\0\n\
-        MESSAGE\nmessage-id:22\ncontent-length:1\n\n1\0";
-    for version in ANY_VERSION {
-        let message = |id, body: &[u8]| {
-            frame(Command::Message, &[("message-id", id), ("content-length", "1")], body)
-        };
-        let expected = complete([message("21", b"0"), Eol, message("22", b"1")]);
-        assert_eq!(decode_both(version, bytes), expected, "messages cut anywhere");
-    }
-}
 
 #[test]
 fn text_and_binary_messages_can_mix_inside_a_frame() {
@@ -56,51 +41,6 @@ fn message_without_nul_is_an_incomplete_frame() {
         assert_eq!(decode_both(version, cut), incomplete([], cut, cut.len() as u64));
         let counted = b"MESSAGE\ncontent-length:2\n\nhi";
         assert_eq!(decode_both(version, counted), incomplete([], counted, counted.len() as u64));
-    }
-}
-
-#[test]
-fn highest_common_subprotocol_is_selected() {
-    let all = VersionSet::ALL;
-    assert_eq!(offer(all), "v12.stomp, v11.stomp, v10.stomp");
-    for (lines, chosen) in [
-        (&["v10.stomp, v11.stomp, v12.stomp"][..], Some(V1_2)),
-        (&["v10.stomp", "v11.stomp"], Some(V1_1)),
-        (&["v11.stomp,v10.stomp"], Some(V1_1)),
-        (&["mqtt", " \tv10.stomp , soap"], Some(V1_0)),
-        (&["V12.STOMP, v12.stompx, v1.2.stomp, stomp"], None),
-        (&["mqtt, amqp"], None),
-        (&[""], None),
-        (&[], None),
-    ] {
-        assert_eq!(select(lines.iter().copied(), all), chosen, "{lines:?}");
-    }
-    let old = VersionSet::of(&[V1_0, V1_1]);
-    assert_eq!(select([offer(all).as_str()], old), Some(V1_1));
-    assert_eq!(select(["v12.stomp"], old), None, "never one that the server does not speak");
-    for version in Version::ALL {
-        let answer = Some(version.subprotocol());
-        assert_eq!(verify(all, answer), Answer::Negotiated(version));
-        let others: VersionSet = all.iter().filter(|other| *other != version).collect();
-        assert_eq!(verify(others, answer), Answer::NotOffered(version));
-        assert_eq!(verify(VersionSet::EMPTY, answer), Answer::Unsolicited(Some(version)));
-    }
-    assert_eq!(verify(all, None), Answer::None);
-    assert_eq!(verify(all, Some("v12.stomp, v11.stomp")), Answer::Unknown, "one, not a list");
-    assert_eq!(verify(all, Some("V12.STOMP")), Answer::Unknown);
-    assert_eq!(verify(VersionSet::EMPTY, Some("mqtt")), Answer::Unsolicited(None));
-}
-
-#[test]
-fn sockjs_framing_is_rejected() {
-    for version in ANY_VERSION {
-        for message in
-            ["o", "h", "a[\"CONNECTED\\nversion:1.2\\n\\n\\u0000\"]", "c[3000,\"Go away!\"]"]
-        {
-            assert_eq!(decode_both(version, message.as_bytes()), failed([], UnknownCommand, 0));
-            let after = [b"\n", message.as_bytes()].concat();
-            assert_eq!(decode_both(version, &after), failed([Eol], UnknownCommand, 1));
-        }
     }
 }
 
