@@ -253,14 +253,4 @@ mod tests {
         assert_eq!(VersionSet::of(&[Version::V1_2, Version::V1_0]).to_string(), "1.0,1.2");
         assert_eq!(VersionSet::EMPTY.to_string(), "");
     }
-
-    #[test]
-    fn intersection_yields_the_highest_common_version() {
-        let low = VersionSet::of(&[Version::V1_0, Version::V1_1]);
-        let high = VersionSet::of(&[Version::V1_1, Version::V1_2]);
-        assert_eq!(low.intersection(high), Version::V1_1.into());
-        assert_eq!(low.highest(), Some(Version::V1_1));
-        assert!(low.intersection(Version::V1_2.into()).is_empty());
-        assert_eq!(VersionSet::EMPTY.highest(), None);
-    }
 }

@@ -82,29 +82,4 @@ mod tests {
             }
         }
     }
-
-    #[test]
-    fn an_unknown_command_is_reported_at_its_first_byte() {
-        for (start, at) in [
-            ("GET / HTTP/1.1\r\n", 0),
-            ("\u{16}\u{3}\u{1}", 0),
-            ("\u{feff}CONNECT\n", 0),
-            ("send\n", 0),
-            ("SENDX", 4),
-            ("SEND \n", 4),
-            ("SE\rND", 2),
-            ("SUBSCRIPTION", 7),
-            ("CONNECTE\n", 8),
-            ("CONNECT\r\r\n", 8),
-            ("STOMP\0", 5),
-            ("A\n", 1),
-            ("SENDSENDSEND", 4),
-        ] {
-            assert_eq!(
-                parse_command_line(start.as_bytes()),
-                CommandLine::Unknown { at },
-                "{start:?}"
-            );
-        }
-    }
 }

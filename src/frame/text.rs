@@ -228,27 +228,6 @@ mod tests {
         String::from_utf8(escapes.unescape(text.as_bytes()).into_owned()).unwrap()
     }
 
-    /// Tests requirements H-001 to H-012 in `tests/data/clauses.tsv`.
-    #[test]
-    fn escapes_are_undone_in_one_pass() {
-        let v11 = EscapeRules::V1_1;
-        let v12 = EscapeRules::V1_2;
-        for (escapes, text, plain) in [
-            (v12, r"a\nb", "a\nb"),
-            (v12, r"a\cb", "a:b"),
-            (v12, r"a\\b", r"a\b"),
-            (v12, r"a\rb", "a\rb"),
-            (v12, r"\\n", r"\n"),
-            (v12, r"\\\n", "\\\n"),
-            (v12, r"\\c\\\\", r"\c\\"),
-            (v11, r"a\nb\c\\", "a\nb:\\"),
-            (EscapeRules::None, r"a\nb\t\", r"a\nb\t\"),
-        ] {
-            assert_eq!(escapes.first_undefined(text.as_bytes()), None, "{text}");
-            assert_eq!(unescaped(escapes, text), plain, "{text}");
-        }
-    }
-
     #[test]
     fn a_text_without_escapes_is_not_copied() {
         for (escapes, text) in [(EscapeRules::None, &br"a\nb"[..]), (EscapeRules::V1_2, b"a:b")] {

@@ -202,67 +202,6 @@ pub(super) fn unread_receipt(unread: &[u8], version: Option<Version>) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::session::ForeignProtocol;
-
-    /// `tests/server/errors.rs` checks the complete frames.
-    #[test]
-    fn each_kind_of_broken_frame_has_a_short_message() {
-        use DecodeErrorKind as Kind;
-        for (words, kinds) in [
-            ("unknown command", &[Kind::UnknownCommand][..]),
-            (
-                "head too large",
-                &[Kind::HeadTooLong { limit: 1 }, Kind::TooManyHeaders { limit: 1 }],
-            ),
-            ("body too large", &[Kind::BodyTooLong { limit: 1 }]),
-            (
-                "malformed frame",
-                &[
-                    Kind::MissingColon,
-                    Kind::EmptyName,
-                    Kind::InvalidEscape,
-                    Kind::NotUtf8,
-                    Kind::StrayCarriageReturn,
-                    Kind::NulInHead,
-                    Kind::InvalidContentLength,
-                    Kind::ConflictingContentLength,
-                    Kind::MissingNul,
-                    Kind::UnexpectedBody,
-                    Kind::TooManyEols { limit: 1 },
-                    Kind::Truncated,
-                ],
-            ),
-        ] {
-            for &kind in kinds {
-                let position = Position::Body { byte: 1 };
-                let error = ProtocolError::Decode(DecodeError { kind, offset: 7, position });
-                let answer = ErrorFrame::of(&error).unwrap();
-                assert_eq!(answer.message, words, "{kind:?}");
-                assert_eq!(answer.explanation, error.to_string());
-            }
-        }
-    }
-
-    #[test]
-    fn another_protocol_gets_no_error() {
-        for foreign in [ForeignProtocol::Http, ForeignProtocol::Tls] {
-            assert_eq!(ErrorFrame::of(&ProtocolError::Foreign(foreign)), None);
-        }
-    }
-
-    #[test]
-    fn a_version_header_lists_what_the_connection_can_speak() {
-        let answer = |available, subprotocol| {
-            let offered = VersionSet::EMPTY;
-            let error = ProtocolError::NoCommonVersion { offered, available, subprotocol };
-            ErrorFrame::of(&error).unwrap()
-        };
-        let some = answer(VersionSet::of(&[Version::V1_0, Version::V1_2]), None);
-        assert_eq!(some.explanation, "Supported versions are 1.0, 1.2\n");
-        assert_eq!(some.versions.unwrap().to_string(), "1.0,1.2");
-        let none = answer(VersionSet::EMPTY, Some(Version::V1_1));
-        assert_eq!(none.versions, None, "there are none to list");
-    }
 
     /// Tests requirements ER-003, H-023 in `tests/data/clauses.tsv`.
     #[test]

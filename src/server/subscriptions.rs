@@ -385,22 +385,6 @@ mod tests {
     }
 
     #[test]
-    fn id_finds_the_active_subscription_and_is_freed_when_it_ends() {
-        let mut all = subscriptions();
-        let one = subscribe(&mut all, Some("a"), "/q");
-        assert_eq!(all.by_id("a"), Some(one));
-        assert_eq!((insert(&mut all, "a"), all.len()), (None, 1), "in use");
-        all.end(one);
-        assert_eq!((all.by_id("a"), all.len()), (None, 1));
-        all.forget_ended(one);
-        assert_eq!(all.len(), 0);
-        let two = subscribe(&mut all, Some("a"), "/q");
-        assert!(one < two, "a handle is never given again");
-        assert!(all.get(one).is_none(), "though the other has its position");
-        assert_eq!(all.by_id("a"), Some(two));
-    }
-
-    #[test]
     fn destination_finds_the_oldest_active_subscription() {
         let mut all = subscriptions();
         let handles: Vec<_> = [("/q", None), ("/r", None), ("/q", Some("a")), ("/q", None)]

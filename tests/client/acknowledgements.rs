@@ -31,7 +31,7 @@ fn ack_headers_follow_the_version() {
 #[test]
 fn ack_echoes_the_raw_header_values() {
     let bytes = "MESSAGE\nsubscription:s:1\\c\nmessage-id:ID\\cA:x\\\\\nack:ID\\cB:y\n\
-                  destination:/x\n\nx\0";
+                  destination:/x\nmessage-id:later\n\nx\0";
     for (version, expected) in [
         (V1_0, "ACK\nmessage-id:ID\\cA:x\\\\\n\n\0"),
         (V1_1, "ACK\nsubscription:s:1\\c\nmessage-id:ID\\cA:x\\\\\n\n\0"),
