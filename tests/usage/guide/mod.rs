@@ -6,4 +6,5 @@ mod late_ack;
 mod sensor;
 mod short_server;
 mod transaction;
+#[expect(unused_imports, reason = "only the guide's `main` uses `Io` and `ClientConfig`")]
 mod worker;
