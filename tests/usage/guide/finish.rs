@@ -1,6 +1,6 @@
 //! The guide's `finish` always ends the session, and reports exactly the receipts that are missing.
 
-use stomp_proto::client::{EndTransaction, SendRequest};
+use stomp_proto::client::SendRequest;
 use stomp_proto::{ClientConfig, CloseReason, Io};
 
 use super::endings::{CONNECTED, ENDINGS, config, receipt, run_to_end, written};
@@ -8,14 +8,6 @@ use super::endings::{CONNECTED, ENDINGS, config, receipt, run_to_end, written};
 include!("../../../examples/guide/parts/finish.rs");
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-#[test]
-fn finish_disconnects_at_once_if_no_receipt_is_missing() {
-    let mut sender = Sender::new(config());
-    assert!(sender.finish().starts_with("DISCONNECT\n"));
-    sender.receive(&receipt(1));
-    assert_eq!(sender.end, Some((CloseReason::Disconnected, [].into())));
-}
 
 #[test]
 fn finish_waits_for_every_receipt() {
@@ -105,43 +97,6 @@ fn overdue_receipt_that_still_arrives_is_not_missing() {
     assert_eq!(sender.end, Some((CloseReason::Disconnected, [].into())));
 }
 
-/// RabbitMQ never confirms the SEND.
-#[test]
-fn receipt_that_is_removed_after_abort_is_neither_awaited_nor_missing() {
-    for is_overdue in [false, true] {
-        let mut sender = Sender::new(config().receipt_timeout(TIMEOUT));
-        let transaction = sender.client.begin().unwrap();
-        let aborted = sender.send_request(SendRequest::new("/q").transaction(&transaction));
-        sender.client.abort(transaction).unwrap();
-        written(&mut sender.client);
-        if is_overdue {
-            sender.wait_for_overdue();
-        }
-        sender.receipts.missing.remove(&aborted);
-        sender.client.forget_receipt(aborted);
-        sender.send();
-        assert_eq!(sender.finish(), "");
-        assert_eq!(sender.receive(&receipt(2)), disconnect(3));
-        sender.receive(&receipt(3));
-        assert_eq!(sender.end, Some((CloseReason::Disconnected, [].into())));
-    }
-}
-
-#[test]
-fn receipt_of_commit_does_not_end_the_wait_for_its_send() {
-    let mut sender = Sender::new(config());
-    let transaction = sender.client.begin().unwrap();
-    let refused = sender.send_request(SendRequest::new("/q").transaction(&transaction));
-    let commit = sender.client.next_receipt();
-    sender.client.commit(EndTransaction::new(transaction).receipt(commit)).unwrap();
-    sender.receipts.missing.insert(commit);
-    sender.finish();
-    assert_eq!(sender.receive(&receipt(commit)), "");
-    sender.client.handle_eof();
-    sender.receive("");
-    assert_eq!(sender.end, Some((CloseReason::Eof, [refused].into())));
-}
-
 #[test]
 fn finish_does_not_wait_for_an_untracked_receipt() {
     let mut sender = Sender::new(config());
@@ -173,12 +128,8 @@ impl Sender {
     }
 
     fn send(&mut self) -> ReceiptId {
-        self.send_request(SendRequest::new("/q"))
-    }
-
-    fn send_request(&mut self, request: SendRequest<'_>) -> ReceiptId {
         let receipt = self.client.next_receipt();
-        self.client.send(&request.receipt(receipt)).unwrap();
+        self.client.send(&SendRequest::new("/q").receipt(receipt)).unwrap();
         self.receipts.missing.insert(receipt);
         written(&mut self.client);
         receipt

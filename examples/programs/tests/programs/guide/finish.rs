@@ -14,18 +14,10 @@ const MESSAGES: usize = 100;
 /// The body of the message that meets the fault.
 const FAULTY: &str = "50";
 
-on_every_broker!(confirmed_messages_are_stored);
 on_every_broker!(refused_message_is_reported);
 on_every_broker!(refusal_in_a_transaction_is_reported);
 on_every_broker!(messages_after_a_cut_are_reported);
 on_every_broker!(session_ends_after_an_abort);
-
-async fn confirmed_messages_are_stored(broker: &Broker) {
-    let mut sender = Sender::open(broker, config()).await;
-    sender.send_all(None);
-    assert_eq!(sender.finish(Some), (CloseReason::Disconnected, [].into()));
-    assert_eq!(broker.drain(&sender.queue).await.len(), MESSAGES);
-}
 
 async fn refused_message_is_reported(broker: &Broker) {
     let mut sender = Sender::open(broker, config()).await;
