@@ -6,19 +6,18 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use stomp_test::peer::LIMIT;
 use stomp_test::process::Program;
 use tungstenite::{ClientRequestBuilder, Message, WebSocket};
+
+use crate::launch;
 
 struct User(WebSocket<TcpStream>);
 
 impl User {
     fn open(address: &str) -> Self {
-        let socket = TcpStream::connect(address).unwrap();
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
         let request = ClientRequestBuilder::new(format!("ws://{address}/ws").parse().unwrap());
         let request = request.with_sub_protocol("v10.stomp").with_sub_protocol("v12.stomp");
-        Self(tungstenite::client(request, socket).unwrap().0)
+        Self(tungstenite::client(request, launch::connect(address)).unwrap().0)
     }
 
     fn join(address: &str, name: &str, topic: &str) -> Self {

@@ -1,16 +1,16 @@
 //! The same client on three drivers, and the client without `std`, against a scripted broker.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::thread;
 
 use stomp_proto::CloseReason;
 use stomp_test::peer::{
-    CONNECTED, CloseKind, LIMIT, SESSION_STAGES, SessionStage, assert_ended, assert_reason,
-    close_as, play, read_frame,
+    CONNECTED, CloseKind, SESSION_STAGES, SessionStage, assert_ended, assert_reason, close_as,
+    play, read_frame,
 };
-use stomp_test::process::{End, Program};
+use stomp_test::process::End;
 
+use crate::launch;
 use crate::limits::{close_kinds, reserve_files};
 use crate::login::{NO_SESSION, can_discard_input};
 
@@ -21,7 +21,7 @@ const SENSOR: &str = env!("CARGO_BIN_EXE_embassy");
 #[test]
 fn client_disconnects_when_its_message_is_confirmed() {
     for path in CLIENTS {
-        let (program, mut socket) = start(path);
+        let (program, mut socket) = launch::client(path);
         assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
         socket.write_all(CONNECTED).unwrap();
         assert!(read_frame(&mut socket).unwrap().ends_with("\n\nhello"));
@@ -38,7 +38,7 @@ fn client_disconnects_when_its_message_is_confirmed() {
 
 #[test]
 fn sensor_sends_each_reading_after_a_receipt_and_heart_beats_in_between() {
-    let (program, mut socket) = start(SENSOR);
+    let (program, mut socket) = launch::client(SENSOR);
     assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
     socket.write_all(b"CONNECTED\nversion:1.2\nheart-beat:0,1000\n\n\0").unwrap();
     for (receipt, end) in (1..).zip(["20.5", "20.7", "21.0", "DISCONNECT\nreceipt:4\n\n"]) {
@@ -57,7 +57,7 @@ fn sensor_sends_each_reading_after_a_receipt_and_heart_beats_in_between() {
 #[test]
 fn client_ends_when_the_broker_reports_an_error() {
     let running = CLIENTS.map(|path| {
-        let (program, mut socket) = start(path);
+        let (program, mut socket) = launch::client(path);
         read_frame(&mut socket).unwrap();
         socket.write_all(b"ERROR\nmessage:no\n\n\0").unwrap();
         (program, socket)
@@ -83,7 +83,7 @@ fn client_exits_however_the_broker_closes() {
 }
 
 fn run(path: &str, stage: SessionStage, how: CloseKind) {
-    let (program, mut socket) = start(path);
+    let (program, mut socket) = launch::client(path);
     if stage == SessionStage::Accepted {
         // An earlier reset could make `connect` fail, before there is a session.
         socket.peek(&mut [0]).unwrap();
@@ -112,13 +112,4 @@ fn close_reason(end: &End, had_session: bool) -> String {
     let Some(io_error) = end.stderr.strip_suffix(failure) else { panic!("{end:?}") };
     assert_eq!((end.status, !io_error.is_empty()), (Some(status), is_lost), "{end:?}");
     reason.clone()
-}
-
-/// Starts a program and accepts its connection.
-fn start(path: &str) -> (Program, TcpStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let program = Program::start(path, &listener.local_addr().unwrap().to_string());
-    let (socket, _) = listener.accept().unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
-    (program, socket)
 }

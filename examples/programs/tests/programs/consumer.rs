@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 
 use stomp_test::peer::{SessionStage, assert_reason, close_as, play, read_frame};
 use stomp_test::process::Program;
 
 use crate::broker::{Broker, on_every_broker};
+use crate::launch;
 use crate::limits::{close_kinds, reserve_files};
-use crate::login::{assert_refused, refuse};
 
 const CONSUMER: &str = env!("CARGO_BIN_EXE_consumer");
 const MESSAGE: &str = "MESSAGE\nsubscription:1\nmessage-id:m\nack:a\ndestination:/queue/a\n\ntea\0";
@@ -41,13 +41,6 @@ fn consumer_reports_an_error_that_follows_a_message() {
     assert!(end.stderr.starts_with("broker reported \"no\"\n"), "{end:?}");
 }
 
-#[test]
-fn consumer_reports_a_refused_login() {
-    let (program, socket) = start();
-    refuse(socket);
-    assert_refused(program, CONSUMER);
-}
-
 on_every_broker!(stopped_runs_print_or_keep_each_message);
 
 async fn stopped_runs_print_or_keep_each_message(broker: &Broker) {
@@ -70,14 +63,8 @@ async fn stopped_runs_print_or_keep_each_message(broker: &Broker) {
     assert_eq!(missing, [].into());
 }
 
-fn start() -> (Program, TcpStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let program = Program::start(CONSUMER, &listener.local_addr().unwrap().to_string());
-    (program, listener.accept().unwrap().0)
-}
-
 fn subscribed() -> (Program, TcpStream) {
-    let (program, mut socket) = start();
+    let (program, mut socket) = launch::client(CONSUMER);
     play(&mut socket, SessionStage::Connected).unwrap();
     let subscribe = read_frame(&mut socket).unwrap();
     assert!(subscribe.contains("\nack:client-individual\nprefetch-count:10\n"), "{subscribe}");

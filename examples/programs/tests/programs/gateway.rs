@@ -4,11 +4,9 @@ mod outages;
 
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
-use stomp_test::peer::{ClosedPort, LIMIT, read_frame};
-use stomp_test::process::Program;
+use stomp_test::peer::{ClosedPort, read_frame};
 use stomp_tokio::transport::ByteStream;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex, split};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -17,6 +15,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 #[expect(dead_code, reason = "the tests replace `main`")]
 #[path = "../../../guide/gateway.rs"]
 mod program;
+
+pub(crate) const GATEWAY: &str = env!("CARGO_BIN_EXE_gateway");
 
 /// With 10 kB each, the messages exceed what the gateway buffers for a peer that is reading.
 const COUNT: usize = 300;
@@ -39,12 +39,22 @@ pub(crate) enum Behaviour {
 
 use Behaviour::{Closes, Fast, Slow, Stalls, Vanishes};
 
+use crate::launch;
+
 const FOREVER: u64 = 3600;
 const BEHAVIOURS: [Behaviour; 6] = [Fast, Slow, Stalls(20), Stalls(FOREVER), Closes, Vanishes];
 
 /// Runs the gateway between two pipes. Returns whether the session ended without an error.
 pub(crate) async fn serve(client: DuplexStream, broker: DuplexStream) -> bool {
     program::serve(ByteStream::new(client), async { Ok(ByteStream::new(broker)) }).await.is_ok()
+}
+
+/// Starts a gateway. Returns the client's and the broker's connection to it.
+pub(crate) fn spawn() -> (DuplexStream, DuplexStream) {
+    let (client, near) = duplex(16 << 10);
+    let (far, broker) = duplex(16 << 10);
+    tokio::spawn(serve(near, far));
+    (client, broker)
 }
 
 pub(crate) fn header<'a>(frame: &'a str, name: &str) -> Option<&'a str> {
@@ -228,8 +238,7 @@ async fn check(client_behaviour: Behaviour, broker_behaviour: Behaviour) {
 
 #[tokio::test(start_paused = true)]
 async fn slow_broker_holds_the_client_back_and_gets_everything_after_its_eof() {
-    let ((mut client, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
-    tokio::spawn(serve(near, far));
+    let (mut client, broker_end) = spawn();
     let broker = tokio::spawn(broker(broker_end, Slow));
     let start = Instant::now();
     client.write_all(b"CONNECT\naccept-version:1.2\nhost:h\n\n\0").await.unwrap();
@@ -246,8 +255,7 @@ async fn slow_broker_holds_the_client_back_and_gets_everything_after_its_eof() {
 
 #[tokio::test(start_paused = true)]
 async fn message_with_more_headers_than_a_server_accepts_is_relayed() {
-    let ((mut client, near), (far, broker_end)) = (duplex(16 << 10), duplex(16 << 10));
-    tokio::spawn(serve(near, far));
+    let (mut client, broker_end) = spawn();
     tokio::spawn(peer(broker_end, Fast, "CONNECTED\nversion:1.2\n\n\0", |frame, sender| {
         if let Some(id) = header(frame, "id") {
             let head = format!("MESSAGE\nsubscription:{id}\nmessage-id:1\ndestination:/q\n");
@@ -265,18 +273,12 @@ async fn message_with_more_headers_than_a_server_accepts_is_relayed() {
 
 #[test]
 fn program_passes_on_credentials_and_a_refusal() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
-    let program =
-        Program::run(command.arg("127.0.0.1:0").arg(listener.local_addr().unwrap().to_string()));
-    let address = program.line().replace("listening on ", "");
+    let (listener, broker_address) = launch::listen();
+    let (_program, address) = launch::gateway(&broker_address);
     for (answer, expected) in [("CONNECTED\nversion:1.2", "CONNECTED\n"), ("ERROR", "ERROR\n")] {
-        let mut client = TcpStream::connect(&address).unwrap();
+        let mut client = launch::connect(&address);
         client.write_all(b"CONNECT\nlogin:ann\npasscode:hush\n\n\0").unwrap();
-        let (mut broker, _) = listener.accept().unwrap();
-        for socket in [&client, &broker] {
-            socket.set_read_timeout(Some(LIMIT)).unwrap();
-        }
+        let mut broker = launch::accept(&listener);
         assert_eq!(header(&read_frame(&mut broker).unwrap(), "passcode"), Some("hush"));
         write!(broker, "{answer}\n\n\0").unwrap();
         assert!(read_frame(&mut client).unwrap().starts_with(expected));
@@ -286,10 +288,8 @@ fn program_passes_on_credentials_and_a_refusal() {
 #[test]
 fn program_sends_an_error_while_the_broker_is_down() {
     let closed_port = ClosedPort::reserve();
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
-    let program = Program::run(command.arg("127.0.0.1:0").arg(closed_port.address().to_string()));
-    let mut client = TcpStream::connect(program.line().replace("listening on ", "")).unwrap();
-    client.set_read_timeout(Some(LIMIT)).unwrap();
+    let (_program, address) = launch::gateway(&closed_port.address().to_string());
+    let mut client = launch::connect(&address);
     client.write_all(b"CONNECT\n\n\0").unwrap();
     let reply = read_frame(&mut client).unwrap();
     assert!(reply.starts_with("ERROR\nmessage:broker is unavailable\n"), "{reply}");

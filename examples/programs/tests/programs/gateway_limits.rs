@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, copy, duplex, split};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::gateway::Behaviour::{Fast, Stalls};
-use crate::gateway::{broker, header, numbers, peer, serve};
+use crate::gateway::{broker, header, numbers, peer, serve, spawn};
 
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:5000,0\n\n\0";
 const CONNECTED: &str = "CONNECTED\nversion:1.2\n\n\0";
@@ -16,14 +16,6 @@ const DISCONNECT: &str = "DISCONNECT\nreceipt:last\n\n\0";
 const LAST_RECEIPT: &str = "RECEIPT\nreceipt-id:last\n";
 const DEADLINE: Duration = Duration::from_secs(3600);
 const MAX_UNACKNOWLEDGED: usize = Limits::SERVER.max_unacknowledged;
-
-/// Starts a gateway. Returns the client's and the broker's connection to it.
-fn start() -> (DuplexStream, DuplexStream) {
-    let (client, near) = duplex(16 << 10);
-    let (far, broker) = duplex(16 << 10);
-    tokio::spawn(serve(near, far));
-    (client, broker)
-}
 
 /// Limits the direction towards the broker to 100 kB/s.
 fn slow_link(gateway: DuplexStream) -> DuplexStream {
@@ -62,7 +54,7 @@ async fn requests_of_a_silent_client_are_relayed_and_then_it_times_out_unless_it
     // The first SEND keeps the others waiting for 1 s or 30 s: less or more than the heart-beat timeout.
     for first_len in [100_000, 3_000_000] {
         for last in [DISCONNECT, ""] {
-            let (client, broker_end) = start();
+            let (client, broker_end) = spawn();
             let broker = tokio::spawn(broker(slow_link(broker_end), Fast));
             let first = send(0, first_len);
             let others: String = (1..11).map(|number| send(number, 5)).collect();
@@ -85,7 +77,7 @@ async fn requests_of_a_silent_client_are_relayed_and_then_it_times_out_unless_it
 /// This broker does not read while its output is blocked, so messages must keep flowing.
 #[tokio::test(start_paused = true)]
 async fn messages_still_reach_a_client_that_is_silent_after_disconnect() {
-    let (client, mut broker_end) = start();
+    let (client, mut broker_end) = spawn();
     let broker = tokio::spawn(async move {
         broker_end.write_all(CONNECTED.as_bytes()).await.unwrap();
         sleep(Duration::from_secs(60)).await;
@@ -110,7 +102,7 @@ async fn messages_still_reach_a_client_that_is_silent_after_disconnect() {
 #[tokio::test(start_paused = true)]
 async fn requests_wait_at_max_pending_receipts() {
     let limit = Limits::CLIENT.max_pending_receipts;
-    let (client, broker_end) = start();
+    let (client, broker_end) = spawn();
     let mut withheld = Vec::new();
     tokio::spawn(peer(broker_end, Fast, CONNECTED, move |frame, sender| {
         withheld.extend(receipt_for(frame));
@@ -141,7 +133,7 @@ async fn disconnect_waits_3_s_for_a_receipt_unless_a_subscription_is_auto() {
         ([auto, SUBSCRIBE].concat(), 2, 0, missing),
     ];
     for (subscriptions, receipt_delay, expected_delay, expected) in cases {
-        let (client, broker_end) = start();
+        let (client, broker_end) = spawn();
         tokio::spawn(peer(broker_end, Fast, CONNECTED, move |frame, sender| {
             let Some(receipt) = receipt_for(frame) else { return };
             let delay = if frame.starts_with("SEND") { receipt_delay } else { 0 };
@@ -162,7 +154,7 @@ async fn disconnect_waits_3_s_for_a_receipt_unless_a_subscription_is_auto() {
 
 #[tokio::test(start_paused = true)]
 async fn client_that_never_reads_is_stopped_at_16_mib_of_receipts_and_then_closed() {
-    let (mut client, broker_end) = start();
+    let (mut client, broker_end) = spawn();
     let broker = tokio::spawn(broker(broker_end, Fast));
     let started = Instant::now();
     client.write_all(CONNECT.as_bytes()).await.unwrap();
@@ -176,7 +168,7 @@ async fn client_that_never_reads_is_stopped_at_16_mib_of_receipts_and_then_close
 #[tokio::test(start_paused = true)]
 async fn messages_beyond_the_outbox_wait_for_a_client_that_has_stalled() {
     const COUNT: usize = 200;
-    let (client, broker_end) = start();
+    let (client, broker_end) = spawn();
     tokio::spawn(peer(broker_end, Fast, CONNECTED, |frame, sender| {
         if frame.starts_with("SUBSCRIBE") {
             let messages = deliveries(header(frame, "id").unwrap(), COUNT);
@@ -200,7 +192,7 @@ async fn messages_beyond_the_outbox_wait_for_a_client_that_has_stalled() {
 #[tokio::test(start_paused = true)]
 async fn stalled_subscriber_holds_1_mib_of_messages_unless_it_awaits_a_receipt() {
     for (request, expected) in [(String::new(), 10..15), (send(0, 5), 165..175)] {
-        let (mut client, mut broker_end) = start();
+        let (mut client, mut broker_end) = spawn();
         let subscribe = "SUBSCRIBE\nid:0\ndestination:/q\n\n\0";
         client.write_all([CONNECT, subscribe, &request].concat().as_bytes()).await.unwrap();
         broker_end.write_all(CONNECTED.as_bytes()).await.unwrap();
@@ -257,7 +249,7 @@ async fn consume(
     window: usize,
     mut react: impl FnMut(&str, &mut Vec<String>) -> String,
 ) -> Vec<String> {
-    let (client, broker_end) = start();
+    let (client, broker_end) = spawn();
     tokio::spawn(peer(broker_end, Fast, CONNECTED, move |frame, sender| {
         if frame.starts_with("SUBSCRIBE") {
             sender.send(deliveries(header(frame, "id").unwrap(), count)).unwrap();

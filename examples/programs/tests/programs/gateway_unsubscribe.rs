@@ -1,17 +1,16 @@
 //! UNSUBSCRIBE through the gateway. Most tests play both the client and the broker, frame by frame.
 
 use std::io::Write;
-use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use stomp_test::peer::{LIMIT, read_frame};
-use stomp_test::process::Program;
-use tokio::io::{DuplexStream, WriteHalf, duplex};
+use stomp_test::peer::read_frame;
+use tokio::io::{DuplexStream, WriteHalf};
 use tokio::time::{sleep, timeout};
 
 use crate::endings::peers::{Connection, Output};
-use crate::gateway::{header, serve};
+use crate::gateway::{header, spawn};
+use crate::launch;
 use crate::quorum::worker;
 
 pub(crate) type Peer = Connection<WriteHalf<DuplexStream>>;
@@ -24,16 +23,12 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 #[test]
 fn guide_worker_ends_with_a_confirmed_disconnect() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
-    let gateway =
-        Program::run(command.arg("127.0.0.1:0").arg(listener.local_addr().unwrap().to_string()));
-    let socket = TcpStream::connect(gateway.line().replace("listening on ", "")).unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    let (listener, broker_address) = launch::listen();
+    let (_gateway, address) = launch::gateway(&broker_address);
+    let socket = launch::connect(&address);
     let worker = std::thread::spawn(|| worker::run(socket, "/orders", "/answers", 10));
 
-    let (mut broker, _) = listener.accept().unwrap();
-    broker.set_read_timeout(Some(LIMIT)).unwrap();
+    let mut broker = launch::accept(&listener);
     for command in ["CONNECT", "SUBSCRIBE", "SEND", "ACK", "UNSUBSCRIBE", "DISCONNECT"] {
         let frame = read_frame(&mut broker).unwrap();
         assert_eq!(frame.lines().next(), Some(command));
@@ -177,9 +172,7 @@ async fn disconnect_waits_for_receipts_once_the_last_auto_subscription_has_ended
 
 /// Starts a gateway. Returns its client and its broker, both connected.
 pub(crate) async fn start() -> (Peer, Peer) {
-    let (client, near) = duplex(16 << 10);
-    let (far, broker) = duplex(16 << 10);
-    tokio::spawn(serve(near, far));
+    let (client, broker) = spawn();
     let mut client = Connection::bytes(client);
     let mut broker = Connection::bytes(broker);
     client.output.write_frame("CONNECT\naccept-version:1.2\nhost:h\n\n\0").await;

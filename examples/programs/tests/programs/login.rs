@@ -2,11 +2,11 @@
 //! the two clients that need another transport.
 
 use std::io::{Read, Write};
-use std::net::TcpListener;
-use std::process::{Command, Stdio};
 
-use stomp_test::peer::{CloseKind, LIMIT, read_frame};
+use stomp_test::peer::{CloseKind, read_frame};
 use stomp_test::process::Program;
+
+use crate::launch;
 
 /// The last line on standard error of a client that never got a session.
 pub(crate) const NO_SESSION: &str = "Error: \"the broker did not accept the connection\"\n";
@@ -14,18 +14,18 @@ pub(crate) const NO_SESSION: &str = "Error: \"the broker did not accept the conn
 #[test]
 fn every_tcp_client_reports_a_refused_login() {
     for path in [
+        env!("CARGO_BIN_EXE_batches"),
         env!("CARGO_BIN_EXE_by_hand"),
         env!("CARGO_BIN_EXE_client"),
+        env!("CARGO_BIN_EXE_consumer"),
         env!("CARGO_BIN_EXE_embassy"),
+        env!("CARGO_BIN_EXE_publisher"),
         env!("CARGO_BIN_EXE_smol"),
         env!("CARGO_BIN_EXE_tasks"),
         env!("CARGO_BIN_EXE_threads"),
     ] {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let program = Program::run(Command::new(path).arg(address).stdin(Stdio::null()));
-        let (socket, _) = listener.accept().unwrap();
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
+        let (mut program, socket) = launch::client(path);
+        drop(program.input());
         refuse(socket);
         assert_refused(program, path);
     }

@@ -1,6 +1,7 @@
 //! Runs the programs of the README and the guide.
 
 mod broker;
+mod launch;
 mod limits;
 
 mod batches;

@@ -1,7 +1,7 @@
 //! Runs the blocking publisher against real brokers, and against scripted ones that fail.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
 
@@ -13,7 +13,6 @@ use tokio::time::timeout;
 
 use crate::broker::{Broker, Kind, on_every_broker};
 use crate::limits::reserve_files;
-use crate::login::{assert_refused, refuse};
 
 const PUBLISHER: &str = env!("CARGO_BIN_EXE_publisher");
 const GUEST: (&str, &str) = ("guest", "guest");
@@ -68,16 +67,6 @@ async fn wrong_passcode_has_the_reason() {
         let error = Publisher::open(socket, "/", ("guest", "wrong"), LIMIT).err().unwrap();
         assert!(error.to_string().to_lowercase().contains("access refused"), "{kind:?}: {error}");
     }
-}
-
-#[test]
-fn program_reports_a_refused_login() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let program = Program::start(PUBLISHER, &listener.local_addr().unwrap().to_string());
-    let (socket, _) = listener.accept().unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
-    refuse(socket);
-    assert_refused(program, PUBLISHER);
 }
 
 #[test]

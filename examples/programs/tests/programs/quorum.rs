@@ -1,17 +1,15 @@
 //! The guide's consumers leave a real quorum queue while orders keep arriving. No order that they have
 //! handled may be back in the queue. `tests/interop/run` provides the server.
 
-use std::net::TcpStream;
 use std::time::Duration;
 
-use stomp_test::peer::LIMIT;
-use stomp_test::process::Program;
 use stomp_tokio::Client;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
 
 use crate::broker::{Broker, Kind};
+use crate::launch;
 
 /// Without UNSUBSCRIBE, RabbitMQ drops ACKs only in some runs.
 const ROUNDS: usize = 8;
@@ -70,9 +68,8 @@ async fn guide_worker_repeats_no_order() {
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn guide_worker_repeats_no_order_through_the_gateway() {
     let broker = Broker::connect(Kind::Quorum).await;
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gateway"));
-    let gateway = Program::run(command.arg("127.0.0.1:0").arg(broker.host_and_port()));
-    check_worker(&broker, &gateway.line().replace("listening on ", "")).await;
+    let (_gateway, address) = launch::gateway(&broker.host_and_port());
+    check_worker(&broker, &address).await;
 }
 
 async fn check_worker(broker: &Broker, address: &str) {
@@ -81,7 +78,7 @@ async fn check_worker(broker: &Broker, address: &str) {
         let answers = broker.queue().await;
         let producer = Producer::start(&broker.client, &orders).await;
         let queues = (orders.clone(), answers.clone());
-        let socket = socket(address);
+        let socket = launch::connect(address);
         // With its own small prefetch, the worker's bursts of ACKs are too short to be dropped.
         spawn_blocking(move || worker::run(socket, &queues.0, &queues.1, BACKLOG)).await.unwrap();
         let sent = producer.stop().await;
@@ -133,11 +130,4 @@ async fn send_orders(client: &Client, queue: &str, count: usize) {
     for receipt in receipts {
         receipt.await.unwrap();
     }
-}
-
-fn socket(address: &str) -> TcpStream {
-    let socket = TcpStream::connect(address).unwrap();
-    socket.set_nodelay(true).unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
-    socket
 }

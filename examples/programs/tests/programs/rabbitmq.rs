@@ -10,6 +10,8 @@ use stomp_tokio::{Address, Backoff, Client, Config, Resend, SendError};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
+use crate::launch;
+
 #[test]
 #[ignore = "needs STOMP_RABBITMQ"]
 fn tcp_clients_finish_their_sessions() {
@@ -72,10 +74,8 @@ async fn websocket_client_prints_news() {
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ"]
 async fn sender_behind_the_gateway_gives_up_only_on_the_message_that_is_too_large() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_gateway"));
-    let gateway =
-        Program::run(command.arg("127.0.0.1:0").arg(address("STOMP_RABBITMQ").to_string()));
-    let url = gateway.line().replace("listening on ", "stomp://guest:guest@");
+    let (_gateway, address) = launch::gateway(&address("STOMP_RABBITMQ").to_string());
+    let url = format!("stomp://guest:guest@{address}");
     let backoff = Backoff { longest: Duration::from_millis(100), ..Backoff::default() };
     let config = Config::new(url.parse().unwrap()).resend(Resend::AtLeastOnce).backoff(backoff);
     let client = config.connect().await.unwrap();

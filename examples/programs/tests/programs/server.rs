@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use socket2::SockRef;
 
+use crate::launch;
 use crate::limits::reserve_files;
 use stomp_test::peer::{LIMIT, assert_ended, read_frame};
 use stomp_test::process::Program;
@@ -94,11 +95,7 @@ fn server_accepts_again_after_running_out_of_file_descriptors() {
     let mut program = Program::run(Command::new("sh").args(["-c", &script, path]));
     let line = program.line();
     let address = line.strip_prefix("listening on ").expect("an address");
-    let connect = || {
-        let socket = TcpStream::connect(address).unwrap();
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
-        socket
-    };
+    let connect = || launch::connect(address);
     // The connections that the server cannot accept wait in the listen backlog.
     let many: Vec<_> = (0..2 * DESCRIPTORS).map(|_| connect()).collect();
     let start = Instant::now();
@@ -118,9 +115,7 @@ fn server_accepts_again_after_running_out_of_file_descriptors() {
 #[test]
 fn commit_is_refused_and_not_followed_by_a_confirmed_disconnect() {
     let program = Program::start(env!("CARGO_BIN_EXE_server"), "127.0.0.1:0");
-    let socket = TcpStream::connect(program.line().replace("listening on ", "")).unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
-    let mut socket = connected(socket);
+    let mut socket = connected(launch::connect(&program.line().replace("listening on ", "")));
     let transaction = "BEGIN\ntransaction:t\n\n\0COMMIT\ntransaction:t\nreceipt:1\n\n\0";
     socket.write_all(format!("{transaction}DISCONNECT\nreceipt:2\n\n\0").as_bytes()).unwrap();
     let reply = read_frame(&mut socket).unwrap();
@@ -132,11 +127,7 @@ fn run(kind: &str, count: usize, client: Client) {
     let program = Program::start(env!("CARGO_BIN_EXE_server"), "127.0.0.1:0");
     let line = program.line();
     let address = line.strip_prefix("listening on ").expect("an address");
-    let connect = || {
-        let socket = TcpStream::connect(address).unwrap();
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
-        socket
-    };
+    let connect = || launch::connect(address);
     let before = program.resources();
     assert_eq!(disconnected(connect()).read(&mut [0]).unwrap(), 0, "{kind}");
     let baseline = wait_for_release(&program, before);

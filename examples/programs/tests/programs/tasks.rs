@@ -1,18 +1,14 @@
 //! The client with an async task, against a scripted broker.
 
 use std::io::{self, Write};
-use std::net::TcpListener;
 
-use stomp_test::peer::{LIMIT, read_frame};
-use stomp_test::process::Program;
+use stomp_test::peer::read_frame;
+
+use crate::launch;
 
 #[test]
 fn task_wakes_an_idle_driver_until_an_error_ends_the_session() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let program = Program::start(env!("CARGO_BIN_EXE_tasks"), &address);
-    let (mut socket, _) = listener.accept().unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    let (program, mut socket) = launch::client(env!("CARGO_BIN_EXE_tasks"));
     assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
     socket.write_all(b"CONNECTED\nversion:1.2\n\n\0").unwrap();
 

@@ -1,11 +1,13 @@
 //! The client with a second thread, against a scripted broker.
 
 use std::io::Write;
-use std::net::{TcpListener, TcpStream};
-use std::process::{ChildStdin, Command, Stdio};
+use std::net::TcpStream;
+use std::process::ChildStdin;
 
-use stomp_test::peer::{LIMIT, read_frame};
+use stomp_test::peer::read_frame;
 use stomp_test::process::Program;
+
+use crate::launch;
 
 #[test]
 fn input_lines_and_eof_wake_an_idle_driver() {
@@ -46,13 +48,8 @@ fn an_error_ends_the_program_while_its_thread_waits_for_input() {
 
 /// Starts the program, and accepts its session without heart-beats.
 fn start() -> (Program, ChildStdin, TcpStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_threads"));
-    let mut program = Program::run(command.arg(address).stdin(Stdio::piped()));
+    let (mut program, mut socket) = launch::client(env!("CARGO_BIN_EXE_threads"));
     let input = program.input();
-    let (mut socket, _) = listener.accept().unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
     assert!(read_frame(&mut socket).unwrap().starts_with("CONNECT\n"));
     socket.write_all(b"CONNECTED\nversion:1.2\n\n\0").unwrap();
     (program, input, socket)

@@ -1,7 +1,7 @@
 //! The client over WebSocket, against a scripted broker.
 
 use std::io::Write;
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Shutdown, TcpStream};
 use std::thread;
 
 use stomp_proto::CloseReason;
@@ -9,9 +9,10 @@ use tungstenite::handshake::server::{ErrorResponse, Request, Response};
 use tungstenite::http::HeaderValue;
 use tungstenite::{Message, WebSocket, accept_hdr};
 
+use crate::launch;
 use crate::limits::close_kinds;
 use crate::login::{NO_SESSION, can_discard_input};
-use stomp_test::peer::{CloseKind, LIMIT, assert_ended, close_as};
+use stomp_test::peer::{CloseKind, assert_ended, close_as};
 use stomp_test::process::{End, Program};
 
 const CONNECTED: &str = "CONNECTED\nversion:1.2\nheart-beat:1000,1000\n\n\0";
@@ -230,10 +231,7 @@ fn upgrade(subprotocol: Option<&'static str>) -> (Program, WebSocket<TcpStream>)
 
 /// Starts the program and accepts its connection.
 fn start() -> (Program, TcpStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("ws://{}/ws", listener.local_addr().unwrap());
-    let program = Program::start(env!("CARGO_BIN_EXE_websocket"), &url);
-    let (socket, _) = listener.accept().unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
-    (program, socket)
+    let (listener, address) = launch::listen();
+    let program = Program::start(env!("CARGO_BIN_EXE_websocket"), &format!("ws://{address}/ws"));
+    (program, launch::accept(&listener))
 }

@@ -9,7 +9,7 @@ use stomp_tokio::{Config, ConnectError, Resend, SendError};
 use tokio::io::{DuplexStream, duplex};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{header, numbers, serve};
+use super::{header, numbers, serve, spawn};
 use crate::endings::peers::{Connection, Output};
 use crate::gateway_unsubscribe::{expect, message, receipt_for, start, subscribe};
 
@@ -49,9 +49,7 @@ fn config(command: &'static str, fault: Fault, failures: usize) -> (Config, Arc<
     let counter = attempts.clone();
     let config = Config::recommended("stomp://gateway".parse().unwrap());
     let config = config.resend(Resend::AtLeastOnce).connector(move |_| {
-        let (client, near) = duplex(16 << 10);
-        let (far, broker_end) = duplex(16 << 10);
-        tokio::spawn(serve(near, far));
+        let (client, broker_end) = spawn();
         let counter = counter.clone();
         tokio::spawn(broker(broker_end, fault, move |frame| {
             frame.starts_with(command) && counter.fetch_add(1, Ordering::Relaxed) < failures
@@ -158,9 +156,7 @@ async fn unconfirmed_disconnect_leaves_the_outcome_unknown() {
 
 #[tokio::test(start_paused = true)]
 async fn broker_that_freezes_while_a_message_waits_leaves_the_outcome_unknown() {
-    let (client, near) = duplex(16 << 10);
-    let (far, broker) = duplex(16 << 10);
-    tokio::spawn(serve(near, far));
+    let (client, broker) = spawn();
     let mut client = Connection::bytes(client);
     let mut broker = Connection::bytes(broker);
     broker.output.write_frame("CONNECTED\nversion:1.2\nheart-beat:5000,0\n\n\0").await;
