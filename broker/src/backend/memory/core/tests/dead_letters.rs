@@ -77,7 +77,8 @@ fn worker_that_rejects_every_new_job_leaves_the_second_half_to_others() {
             break;
         }
     }
-    assert!((500_000..502_000).contains(&store.usage.bytes()), "{}", store.usage.bytes());
+    // The last letter and the waiting job exceed the half.
+    assert!((500_000..503_000).contains(&store.usage.bytes()), "{}", store.usage.bytes());
     assert_eq!(fill(&mut store, sender, "/queue/other", 1000, 1), 1);
 
     let reader = subscribe(&mut store, "/amq/queue/dead");
