@@ -121,7 +121,10 @@ async fn ack_is_stale_on_rabbitmq_after_the_subscription_ends() {
         let job = jobs.next().await.unwrap();
         match end {
             "drop" => drop(jobs),
-            "unsubscribe" => tokio::join!(jobs.unsubscribe(), connection.confirm()).0.unwrap(),
+            "unsubscribe" => {
+                let call = within_a_second(jobs.unsubscribe());
+                tokio::join!(call, confirm_all(&mut connection)).0.unwrap();
+            }
             _ => connection.confirm_call(client.send("/b")).await.0.unwrap(),
         }
         assert_eq!((job.is_stale(), job.ack().await), (true, Err(Error::Stale)), "{end}");
