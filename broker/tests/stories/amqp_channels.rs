@@ -76,6 +76,25 @@ async fn subscriptions_to_one_queue_share_a_channel_until_the_last_one_ends() {
     wire.request(DISCONNECT).await;
 }
 
+/// Settling the newest first keeps the subscription's channel busy while the main one is idle.
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn deletion_of_a_private_queue_does_not_overtake_its_dead_letters() {
+    const COUNT: usize = 3000;
+    let broker = start().await;
+    declare(&[]).await;
+    let mut worker = broker.session().await;
+    let route = "x-dead-letter-exchange:\nx-dead-letter-routing-key:a\n";
+    let headers = format!("{route}ack:client-individual\nprefetch-count:{COUNT}\nreceipt:r\n");
+    worker.request(&format!("SUBSCRIBE\nid:0\ndestination:/topic/b\n{headers}\n\0")).await;
+    send_jobs(&broker, "/topic/b", COUNT).await;
+    let mut frames = receive_acks(&mut worker, COUNT).await;
+    frames[0] = frames[0].replace("ACK\n", "NACK\nrequeue:false\n");
+    frames.reverse();
+    worker.request(&format!("{}{DISCONNECT}", frames.concat())).await;
+    assert_eq!(next_jobs(&broker, 1).await, [0]);
+}
+
 /// Declares the quorum queue `a` with one job, which it drops when that is requeued a second time.
 async fn declare_with_one_job(broker: &TestBroker) {
     declare(&[("x-queue-type", text("quorum")), ("x-delivery-limit", AMQPValue::LongInt(1))]).await;
