@@ -193,6 +193,26 @@ async fn rabbitmq_gets_the_acks_before_commit_only_without_a_send() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unsubscribe_waits_for_the_last_of_several_transactions_on_rabbitmq() {
+    let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+    let (jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::ClientIndividual).await;
+    let work = async {
+        let transactions = [client.begin().await?, client.begin().await?];
+        for (transaction, job) in transactions.iter().zip([&a, &b]) {
+            transaction.send("results").await?;
+            transaction.ack(job).await?;
+        }
+        jobs.unsubscribe().await?;
+        let [first, second] = transactions;
+        first.commit().await?;
+        second.commit().await
+    };
+    let (result, frames) = tokio::join!(work, confirm_all(&mut connection));
+    assert_eq!(result, Ok(()));
+    assert!(frames.ends_with("ACK:a COMMIT COMMIT BEGIN ACK:b UNSUBSCRIBE:1 COMMIT"), "{frames}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn commit_waits_for_the_receipts_of_its_sends_on_activemq() {
     let rejected = Error::Rejected { message: String::new(), explanation: String::new() };
     for (command, is_nacked, result, frames) in [

@@ -365,7 +365,10 @@ impl Session {
         for subscription in
             transaction.reopen_to_unsubscribe(&mut self.protocol, &mut self.routes, &self.peer)?
         {
-            self.queue_unsubscribe(subscription);
+            // Of several transactions, the last one unsubscribes.
+            if !self.transactions.values().any(|other| other.has_postponed_ack(subscription)) {
+                self.queue_unsubscribe(subscription);
+            }
         }
         let transaction = self.transactions.get_mut(&key).ok_or(CallError::LOST)?;
         let queued = transaction.commit(
