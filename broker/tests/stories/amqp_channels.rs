@@ -208,7 +208,7 @@ async fn limit_for_a_user_or_a_node_is_named_and_channel_max_avoids_it() {
             let mut wire = log_in(&unlimited).await;
             wire.send(&subscribe_frame(0, "/queue/a", None)).await;
             wire.receive().await;
-            let more: String = (1..50).map(|id| subscribe_frame(id, "/queue/b", None)).collect();
+            let more: String = (1..50).map(|id| subscribe_frame(id, "/topic/b", None)).collect();
             (wire.refused(&more).await, unlimited)
         });
         let result = sessions.await;
