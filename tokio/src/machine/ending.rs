@@ -192,6 +192,10 @@ impl Machine {
         // Overdue subscriptions get the last turns, or the next refusal would be as ambiguous as this one.
         decided.sort_by_key(|call| call.is_overdue);
         for Decided { key, sent, is_overdue, outcome } in decided {
+            // A subscription that has ended with the session has cancelled its resubscribe.
+            if !self.ledger.contains(key) {
+                continue;
+            }
             let is_suspect = matches!(outcome, Outcome::Suspect | Outcome::Turn);
             self.ledger.lose(key, sent, is_suspect);
             if let (Some(subscription), true) = (self.subscriptions.get_mut(key), is_suspect) {

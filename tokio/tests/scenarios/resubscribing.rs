@@ -215,3 +215,20 @@ async fn refused_subscribe_shows_the_first_line_of_the_explanation() {
     let log = warnings();
     assert!(log.contains("inequivalent arg") && !log.contains("secret"), "{log}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn subscription_that_drains_during_its_resubscribe_ends_with_the_session() {
+    let (client, mut peer, mut connection) = start(config()).await;
+    let mut jobs = connection.confirm_subscribe(client.subscribe("/queue/a")).await;
+    drop(connection);
+    let mut connection = peer.accept().await;
+    assert!(connection.frame().await.starts_with("SUBSCRIBE"));
+    jobs.drain();
+    run_until_idle().await;
+    drop(connection);
+
+    let mut connection = within_a_second(peer.accept()).await;
+    assert_eq!(jobs.recv().await.unwrap_err(), EndReason::Drained);
+    let (result, frame) = connection.confirm_call(client.send("/b")).await;
+    assert!(result.is_ok() && frame.starts_with("SEND"), "{frame}");
+}
