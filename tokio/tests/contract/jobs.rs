@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session, fill, number};
 use crate::network::Condition;
 use crate::runner::run_only;
-use crate::server::Server::Spring;
+use crate::server::Server::{Relay, Spring};
 
 const JOBS: u32 = 300;
 /// The handlers of this job and the later ones wait, so that a fault finds running jobs.
@@ -167,7 +167,11 @@ impl<'a> Run<'a> {
     }
 
     async fn ensure_each_job_once(&self) -> Verdict {
-        ensure_one_session(&self.client)?;
+        match ensure_one_session(&self.client) {
+            // RabbitMQ reports a job in flight at UNSUBSCRIBE, and Spring closes after any ERROR.
+            Err(error) if self.f.server == Relay && error.contains("no current subscription") => {}
+            result => result?,
+        }
         let repeats = self.count_repeats().await?;
         ensure(repeats == 0, &format!("the {:?} repeats jobs", self.program), repeats)
     }
