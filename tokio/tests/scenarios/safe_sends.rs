@@ -93,7 +93,7 @@ async fn spring_is_asked_for_a_receipt_only_where_its_relay_sends_one() {
         if let Some(choice) = choice {
             send = send.receipt(choice);
         }
-        let (result, frame) = tokio::join!(send, async {
+        let (result, frame) = tokio::join!(send.into_future(), async {
             for _ in 0..20 {
                 connection.frame().await;
             }
@@ -126,7 +126,7 @@ async fn missing_receipt_of_the_relay_ends_a_send_or_a_commit() {
         let transaction = client.begin().await.unwrap();
         transaction.send("/queue/a").await.unwrap();
         let start = Instant::now();
-        let results = tokio::join!(client.send("/queue/a"), transaction.commit());
+        let results = tokio::join!(client.send("/queue/a").into_future(), transaction.commit());
         assert_eq!(results, (Err(SendError::NoReceipt), Err(Error::NoReceipt)));
         assert_eq!(start.elapsed().as_secs(), wait);
     }
