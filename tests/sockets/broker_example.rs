@@ -251,6 +251,8 @@ fn backlog_holds_up_neither_another_queue_nor_a_request() {
 #[test]
 fn served_socket_has_keepalive() {
     let (mut socket, accepted) = sockets();
+    // The observer keeps the connection open if `serve` fails.
+    socket.set_read_timeout(Some(LIMIT)).unwrap();
     let observer = accepted.try_clone().unwrap();
     thread::spawn(|| example::serve(accepted, &Queues::default(), None));
     socket.write_all(b"CONNECT\n\n\0").unwrap();
