@@ -167,9 +167,13 @@ impl<'a> Run<'a> {
     }
 
     async fn ensure_each_job_once(&self) -> Verdict {
+        // RabbitMQ reports a job in flight at UNSUBSCRIBE. Spring closes with 1002 after any ERROR,
+        // and a busy session can get that without the ERROR.
+        let is_known = |error: &str| {
+            error.contains("no current subscription") || error.contains("closed with 1002")
+        };
         match ensure_one_session(&self.client) {
-            // RabbitMQ reports a job in flight at UNSUBSCRIBE, and Spring closes after any ERROR.
-            Err(error) if self.f.server == Relay && error.contains("no current subscription") => {}
+            Err(error) if self.f.server == Relay && is_known(&error) => {}
             result => result?,
         }
         let repeats = self.count_repeats().await?;
