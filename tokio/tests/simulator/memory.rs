@@ -1,8 +1,9 @@
 //! What one client allocates. The broker has a thread of its own, whose allocations do not count.
 
 use core::future::IntoFuture;
+use core::mem::take;
 use core::time::Duration;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 
 use allocation_counter::measure;
@@ -17,10 +18,10 @@ const BURST: u16 = 1000;
 fn serve(listener: &TcpListener) -> io::Result<()> {
     let socket = listener.accept()?.0;
     socket.set_nodelay(true)?;
-    for frame in BufReader::new(&socket).split(0) {
+    let (mut input, mut output) = (BufReader::new(&socket), Vec::new());
+    while let Some(frame) = input.by_ref().split(0).next() {
         let frame = String::from_utf8(frame?).unwrap();
         let header = |name| frame.lines().find_map(|line| line.strip_prefix(name));
-        let mut output = Vec::new();
         if frame.starts_with("CONNECT") {
             write!(output, "CONNECTED\nversion:1.2\n\n\0")?;
         }
@@ -34,7 +35,10 @@ fn serve(listener: &TcpListener) -> io::Result<()> {
                 write!(output, "message-id:{number}\nack:{number}\n\n{body}\0")?;
             }
         }
-        (&socket).write_all(&output)?;
+        // Receipts that arrive one by one cost more, and the count would depend on the scheduler.
+        if input.buffer().is_empty() {
+            (&socket).write_all(&take(&mut output))?;
+        }
     }
     Ok(())
 }
@@ -85,8 +89,11 @@ fn allocations_in_a_burst(has_receipt: bool, body_len: usize) -> u64 {
     };
     let burst = async {
         if has_receipt {
-            // This allocates once for each future.
-            stream::iter(0..COUNT).for_each_concurrent(usize::from(BURST), send).await;
+            // With a sliding window, a slow broker would give each send a write of its own.
+            for _ in 0..COUNT / u64::from(BURST) {
+                // This allocates once for each future.
+                stream::iter(0..BURST.into()).for_each_concurrent(None, send).await;
+            }
         } else {
             // On a busy machine, real time could end the burst.
             tokio::time::pause();
