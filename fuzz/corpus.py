@@ -5,8 +5,6 @@
     fuzz/corpus.py save TARGET FOLDER    replaces the target's file in fuzz/inputs with the inputs in FOLDER
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

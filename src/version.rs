@@ -151,7 +151,6 @@ impl VersionSet {
     }
 
     /// Iterates over the versions in the set, oldest first.
-    #[must_use]
     pub fn iter(self) -> impl DoubleEndedIterator<Item = Version> + use<> {
         Version::ALL.into_iter().filter(move |version| self.contains(*version))
     }

@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-latest
     # The interop tests install Debian 12 packages as root, and the instruction baseline is of this compiler.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init
     timeout-minutes: 90
     steps:
@@ -27,12 +27,17 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: mamba-org/setup-micromamba@v3
+      - run: micromamba create --yes --prefix /opt/python --channel conda-forge "python=$(cat .python-version)"
+      - run: echo /opt/python/bin >> "$GITHUB_PATH"
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: rustup target add wasm32-unknown-unknown
-      - run: rustup toolchain install 1.85.0 --profile minimal
       - run: .ci/run
 
   test:
@@ -44,4 +49,5 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
+      - run: rustup update stable
       - run: cargo test --locked --workspace

@@ -47,10 +47,10 @@ impl Layer for Plain {
     /// `write_vectored` would raise SIGPIPE after the peer has left, which kills a host that does
     /// not ignore it, such as a C program. `write` suppresses the signal.
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        if let [first, rest @ ..] = slices {
-            if rest.is_empty() || first.len() >= GATHER_LEN {
-                return (&*self.tcp).write(first);
-            }
+        if let [first, rest @ ..] = slices
+            && (rest.is_empty() || first.len() >= GATHER_LEN)
+        {
+            return (&*self.tcp).write(first);
         }
         self.gathered.clear();
         for slice in slices {

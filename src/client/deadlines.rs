@@ -72,12 +72,13 @@ impl<I: Instant> ReceiptDeadlines<I> {
     /// reading. Returns an overdue receipt to report before the next frame.
     pub(super) fn poll_event(&mut self, connection: &mut Connection<I>) -> Option<ReceiptId> {
         let received = connection.inbox.decoder.received();
-        if let Some(Expiry { seen_at, grace_ends, bytes_received }) = self.expiry {
-            if received > bytes_received && connection.timers.has_passed(grace_ends) {
-                self.expire(|due| due <= seen_at);
-                self.expiry = None;
-                connection.timers.stop(Timer::Receipt);
-            }
+        if let Some(Expiry { seen_at, grace_ends, bytes_received }) = self.expiry
+            && received > bytes_received
+            && connection.timers.has_passed(grace_ends)
+        {
+            self.expire(|due| due <= seen_at);
+            self.expiry = None;
+            connection.timers.stop(Timer::Receipt);
         }
         self.update(connection);
         for (_, offset) in self.overdue.values_mut().rev() {

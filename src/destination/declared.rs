@@ -28,10 +28,10 @@ impl Declared {
         let number = self.by_age.last_key_value().map_or(0, |(newest, _)| newest + 1);
         self.by_age.insert(number, queue.clone());
         self.queues.insert(queue, (lifetime, number));
-        if self.len() > max {
-            if let Some((_, oldest)) = self.by_age.pop_first() {
-                self.queues.remove(&oldest);
-            }
+        if self.len() > max
+            && let Some((_, oldest)) = self.by_age.pop_first()
+        {
+            self.queues.remove(&oldest);
         }
     }
 

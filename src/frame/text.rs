@@ -112,11 +112,11 @@ impl EscapeRules {
             let ([byte, after @ ..], [target, ..]) = (input, &mut *output) else { break };
             *target = *byte;
             input = after;
-            if let (b'\\', [code, after @ ..]) = (byte, input) {
-                if let Some(decoded) = self.decode(*code) {
-                    *target = decoded;
-                    input = after;
-                }
+            if let (b'\\', [code, after @ ..]) = (byte, input)
+                && let Some(decoded) = self.decode(*code)
+            {
+                *target = decoded;
+                input = after;
             }
             output = output.get_mut(1..).unwrap_or_default();
         }

@@ -235,10 +235,10 @@ impl Subscriptions {
     }
 
     pub(super) fn confirm(&mut self, handle: SubscriptionId) {
-        if let Some(subscription) = self.get_mut(handle) {
-            if subscription.stage == Stage::Requested {
-                subscription.stage = Stage::Active;
-            }
+        if let Some(subscription) = self.get_mut(handle)
+            && subscription.stage == Stage::Requested
+        {
+            subscription.stage = Stage::Active;
         }
     }
 

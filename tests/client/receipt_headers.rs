@@ -13,7 +13,7 @@ fn result(app: &ClientEnd) -> Option<String> {
 
 #[test]
 fn each_receipt_of_a_burst_has_its_own_headers() {
-    let has_result = |number: usize| number % 3 != 0;
+    let has_result = |number: usize| !number.is_multiple_of(3);
     for (version, value) in [(V1_0, "a\\cb"), (V1_1, "a:b"), (V1_2, "a:b")] {
         let mut app = ClientEnd::connected(version);
         assert_eq!(result(&app), None);

@@ -10,7 +10,7 @@ const VECTORS: &str = include_str!("../data/codec-vectors.jsonl");
 #[test]
 fn decode_vectors_hold_for_any_reads() {
     let vectors = vectors("decode");
-    assert!(!vectors.is_empty());
+    assert_ne!(vectors.len(), 0);
     for vector in vectors {
         let id = &vector["id"];
         let outcome = setup(&vector).outcome(&bytes(&vector["in"]));
@@ -37,7 +37,7 @@ fn decode_vectors_hold_for_any_reads() {
 #[test]
 fn encode_vectors_hold() {
     let vectors = vectors("encode");
-    assert!(!vectors.is_empty());
+    assert_ne!(vectors.len(), 0);
     for vector in vectors {
         let id = &vector["id"];
         let frame = crate::streams::built(&plain(&vector["frame"]));
@@ -119,7 +119,7 @@ fn bytes(latin_1: &Value) -> Vec<u8> {
 }
 
 fn list(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
+    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// Returns the name of an error's variant. The vectors use one name for both `content-length` errors.

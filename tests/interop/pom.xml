@@ -17,7 +17,7 @@
     <jetty.version>11.0.26</jetty.version>
     <kotlin.version>2.4.21</kotlin.version>
     <krossbow.version>9.3.0</krossbow.version>
-    <slf4j.version>2.0.17</slf4j.version>
+    <slf4j.version>2.0.20</slf4j.version>
     <spring-boot.version>4.2.0</spring-boot.version>
   </properties>
 

@@ -4,7 +4,7 @@ use crate::prelude::*;
 use crate::workload::Workload;
 
 /// Actions start only in this first part of each hour, so that all pairs are idle at the full hour.
-const ACTIVE: Duration = Duration::from_secs(45 * 60);
+const ACTIVE: Duration = Duration::from_mins(45);
 
 #[derive(Debug)]
 pub(crate) struct Pair {

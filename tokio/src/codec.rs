@@ -162,10 +162,10 @@ impl Decoder for Codec {
             }
         }
         let item = self.scanner.decode(buffer)?;
-        if let Some(Item::Frame(frame)) = &item {
-            if let Some(version) = selected_version(frame, peer)? {
-                self.set_version(version);
-            }
+        if let Some(Item::Frame(frame)) = &item
+            && let Some(version) = selected_version(frame, peer)?
+        {
+            self.set_version(version);
         }
         Ok(item)
     }

@@ -299,7 +299,7 @@ async fn the_worker_finishes_all_jobs_after_its_sends_have_timed_out() {
     sleep(Duration::from_secs(1)).await;
     results.pause();
     (0..100).for_each(|_| jobs.put("/queue/jobs", "job"));
-    sleep(Duration::from_secs(1200)).await;
+    sleep(Duration::from_mins(20)).await;
     results.start();
     sleep(Duration::from_secs(60)).await;
     assert_eq!(jobs.waiting("/queue/jobs") + jobs.unacknowledged("/queue/jobs"), 0);

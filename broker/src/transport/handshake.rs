@@ -43,15 +43,15 @@ pub(crate) async fn accept(
             result = Err("WebSocket without Host".to_owned());
             return Err(refusal(StatusCode::BAD_REQUEST, "the header Host is missing"));
         }
-        if let Some(origin) = headers.get(ORIGIN) {
-            if !is_allowed(headers, local, origins) {
-                let origin = String::from_utf8_lossy(origin.as_bytes());
-                warn!(
-                    "refused a WebSocket of a page from {origin:.200}: --allow-origin does not list it"
-                );
-                result = Err("the origin is not allowed".to_owned());
-                return Err(refusal(StatusCode::FORBIDDEN, FOREIGN_ORIGIN));
-            }
+        if let Some(origin) = headers.get(ORIGIN)
+            && !is_allowed(headers, local, origins)
+        {
+            let origin = String::from_utf8_lossy(origin.as_bytes());
+            warn!(
+                "refused a WebSocket of a page from {origin:.200}: --allow-origin does not list it"
+            );
+            result = Err("the origin is not allowed".to_owned());
+            return Err(refusal(StatusCode::FORBIDDEN, FOREIGN_ORIGIN));
         }
         let offered = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();
         let chosen =

@@ -37,7 +37,7 @@ async fn rejected_job_becomes_a_dead_letter() {
         let letter = reader.receive().await;
         assert_eq!(header(&letter, "destination"), Some(destination), "{letter}");
         assert!(header(&letter, "mine") == Some("1") && letter.ends_with("\n\njob"), "{letter}");
-        assert!(worker.request("DISCONNECT\nreceipt:r\n\n\0").await.is_empty());
+        assert_eq!(worker.request("DISCONNECT\nreceipt:r\n\n\0").await.len(), 0);
     }
 }
 

@@ -232,7 +232,7 @@ async fn log_warns_once_for_a_session_that_reaches_the_limit() {
         wire.receive().await;
     }
     // This lets one more message in, which reaches the limit again.
-    assert!(wire.request(&settle("ACK", &first, "")).await.is_empty());
+    assert_eq!(wire.request(&settle("ACK", &first, "")).await.len(), 0);
     assert!(wire.receive().await.starts_with("MESSAGE\n"));
     wire.close().await;
     other.close().await;

@@ -86,7 +86,7 @@ async fn run_seed(seed: u64, is_in_memory: bool) -> thread::Result<()> {
         MemoryLimits { max_len: 16 << 20, max_queue_len: 2 << 20, ..MemoryLimits::default() };
     let mut broker =
         if is_in_memory { start_in_memory(Config::default(), limits).await } else { start().await };
-    if is_in_memory && seed % 2 == 0 {
+    if is_in_memory && seed.is_multiple_of(2) {
         fill_memory(&broker).await;
     }
     let mut stalled = Vec::new();
@@ -302,7 +302,7 @@ async fn work(broker: &TestBroker, queue: &str, done: &RefCell<BTreeSet<String>>
 /// reach the limit of the queue, and odd seeds the memory limit.
 fn limits_for_100_jobs(seed: u64) -> MemoryLimits {
     let limits = MemoryLimits { max_wait: Duration::from_secs(15), ..MemoryLimits::default() };
-    if seed % 2 == 0 {
+    if seed.is_multiple_of(2) {
         MemoryLimits { max_queue_len: 160_000, ..limits }
     } else {
         MemoryLimits { max_len: 320_000, ..limits }

@@ -20,7 +20,7 @@ async fn subscription_without_id_works_in_every_ack_mode() {
         }
         wire.request("UNSUBSCRIBE\ndestination:/queue/a\nreceipt:r\n\n\0").await;
         wire.send("SEND\ndestination:/queue/a\nn:3\n\n\0").await;
-        assert!(wire.request("DISCONNECT\nreceipt:r\n\n\0").await.is_empty());
+        assert_eq!(wire.request("DISCONNECT\nreceipt:r\n\n\0").await.len(), 0);
         wire.expect_end().await;
 
         let mut next = broker.session().await;

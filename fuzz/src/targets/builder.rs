@@ -74,7 +74,7 @@ fn check_slices(frame: &PlainFrame, version: Version, length: ContentLength, exp
             assert_eq!((written, out.filled()), (Ok(()), expected));
         } else {
             assert_eq!(written, Err(EncodeError::BufferTooSmall { needed, available }));
-            assert!(out.filled().is_empty());
+            assert_eq!(out.filled(), b"");
         }
     }
 }
@@ -153,6 +153,6 @@ fn parse(bytes: &[u8]) -> Option<(Command, Vec<Edit<'_>>, &[u8])> {
     let command = Command::ALL[usize::from(*command) % Command::ALL.len()];
     let mut fields: Vec<_> = rest.split(|byte| *byte == 0xff).collect();
     let body = fields.pop()?;
-    let edits = fields.chunks_exact(2).map(|pair| Edit::parse(pair[0], pair[1]));
+    let edits = fields.as_chunks().0.iter().map(|&[name, value]| Edit::parse(name, value));
     Some((command, edits.collect::<Option<_>>()?, body))
 }

@@ -86,7 +86,7 @@ fn check_plans(choices: &mut Choices<'_>, text: &str) {
                 if command == Command::Unsubscribe {
                     model.check_refused_unsubscribe(&frame);
                 }
-                assert!(!error.message().is_empty());
+                assert_ne!(error.message(), "");
                 let _: String = error.body();
                 assert_eq!(format!("{planner:?}"), format!("{before:?}"), "changed by {error}");
             }

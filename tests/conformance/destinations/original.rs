@@ -35,7 +35,7 @@ fn rabbitmq_extension_headers_are_ignored() {
     let Action::Consume { mode: AckMode::Client, arguments, .. } = consume else {
         panic!("{consume:?}")
     };
-    assert!(arguments.is_empty());
+    assert_eq!(arguments.len(), 0);
     let unsubscribe = frame(&[("destination", "/topic/t"), ("durable", "true"), ("id", "0")]);
     let plan = planner.unsubscribe(unsubscribe.headers()).unwrap();
     assert!(matches!(plan[..], [Action::Cancel { .. }]), "nothing is deleted");

@@ -60,7 +60,7 @@ impl Application<Session> for Broker<'_> {
         });
         self.app.process(server, event);
         if let Some(frame) = self.app.client.take() {
-            let host = frame.host().map(|host| format!(" host={host}")).unwrap_or_default();
+            let host = frame.host().map_or_else(String::new, |host| format!(" host={host}"));
             line = format!("{line}{host} heart-beat={}", frame.heart_beat());
             if self.answer.command() == Command::Error {
                 let message = header(self.answer, name::MESSAGE).unwrap_or_default();
@@ -79,10 +79,10 @@ impl Application<Session> for Broker<'_> {
     fn act(&mut self, server: &mut Session, frames: &[Frame], _: Duration) {
         for message in frames.iter().filter(|frame| frame.command() == Command::Message) {
             self.delivered += 1;
-            if self.app.closed.is_none() {
-                if let Err(error) = self.deliver(server, message) {
-                    self.outcome.undelivered.push((self.delivered, error));
-                }
+            if self.app.closed.is_none()
+                && let Err(error) = self.deliver(server, message)
+            {
+                self.outcome.undelivered.push((self.delivered, error));
             }
         }
     }

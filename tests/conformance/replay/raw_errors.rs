@@ -160,8 +160,8 @@ fn describe(frame: &str) -> String {
     let (head, body) = frame.split_once("\n\n").expect("a head");
     let value = |name: &str| head.lines().find_map(|line| line.strip_prefix(name));
     let command = head.lines().next().unwrap_or_default();
-    let receipt = value("receipt-id:").map(|receipt| format!(" {receipt}")).unwrap_or_default();
-    let message = value("message:").map(|message| format!(": {message}")).unwrap_or_default();
+    let receipt = value("receipt-id:").map_or_else(String::new, |receipt| format!(" {receipt}"));
+    let message = value("message:").map_or_else(String::new, |message| format!(": {message}"));
     let summary = format!("{command}{receipt}{message}");
     match body.trim_end_matches('\0') {
         "" => summary,

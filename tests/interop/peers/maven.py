@@ -12,8 +12,6 @@ from peers import install
 
 POM = place.INTEROP / "pom.xml"
 REPOSITORY = place.CACHE / "maven"
-# Programs that may come from anywhere, and the Debian package of each.
-TOOLS = {"javac": "default-jdk-headless", "mvn": "maven"}
 # The optimising compiler and the parallel collector would take the processor from the tests.
 LIGHT_JVM = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
@@ -29,8 +27,8 @@ def version(name: str) -> str:
 
 
 def maven_packages() -> list[str]:
-    """Returns the Debian packages of the tools that are missing."""
-    return [package for tool, package in TOOLS.items() if not shutil.which(tool)]
+    """Returns Debian's package of Maven if it is missing. Debian 12 has no JDK 25."""
+    return [] if shutil.which("mvn") else ["maven"]
 
 
 @dataclass(frozen=True)
@@ -76,7 +74,7 @@ class Jars:
         # This compiler does not expand a wildcard.
         jars = os.pathsep.join(sorted(str(jar) for jar in (self.folder / "jars").iterdir()))
         command = [*KOTLIN.java("512m"), "org.jetbrains.kotlin.cli.jvm.K2JVMCompiler", "-no-stdlib", "-no-reflect"]
-        command += ["-Werror", "-jvm-target", "17", "-cp", jars, "-d", str(self.folder / "classes")]
+        command += ["-Werror", "-jvm-target", "25", "-cp", jars, "-d", str(self.folder / "classes")]
         self._build("classes", [*command, *map(str, sources)], [POM, *sources])
 
     def _build(self, output: str, command: list[str], inputs: list[Path]) -> None:

@@ -334,7 +334,7 @@ impl Player {
 }
 
 fn ids(message: &Message) -> Ids {
-    let header = |name| message.headers().get(name).map(String::from).unwrap_or_default();
+    let header = |name| message.headers().get(name).map_or_else(String::new, String::from);
     Ids {
         subscription: header("subscription"),
         message_id: header("message-id"),

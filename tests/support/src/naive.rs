@@ -234,10 +234,10 @@ impl Reader<'_> {
         if colon == 0 {
             return Err((DecodeErrorKind::EmptyName, 0));
         }
-        if self.version() == Some(Version::V1_2) {
-            if let Some(at) = line.iter().position(|byte| *byte == b'\r') {
-                return Err((DecodeErrorKind::StrayCarriageReturn, at));
-            }
+        if self.version() == Some(Version::V1_2)
+            && let Some(at) = line.iter().position(|byte| *byte == b'\r')
+        {
+            return Err((DecodeErrorKind::StrayCarriageReturn, at));
         }
         let text = core::str::from_utf8(line);
         let text = text.map_err(|error| (DecodeErrorKind::NotUtf8, error.valid_up_to()))?;
@@ -316,10 +316,10 @@ impl Reader<'_> {
             _ => limits.max_body_len,
         };
         let counted = if may_have_body { length } else { None };
-        if let Some((bytes, at)) = counted {
-            if bytes > limit as u64 {
-                return fail(DecodeErrorKind::BodyTooLong { limit }, at);
-            }
+        if let Some((bytes, at)) = counted
+            && bytes > limit as u64
+        {
+            return fail(DecodeErrorKind::BodyTooLong { limit }, at);
         }
         let mut body = Vec::new();
         loop {

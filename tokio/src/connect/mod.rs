@@ -122,11 +122,11 @@ impl Connection {
             self.quick_ack.enable();
         }
         let agreed = protocol.heart_beat();
-        if let (Some(timeout), None) = (peer.broker().idle_timeout, agreed.outgoing) {
-            if self.heart_beats.tick(cx, timeout / 3) {
-                // Queueing a heart-beat fails only when the session is ending.
-                let _: Result<(), _> = protocol.send_heart_beat();
-            }
+        if let (Some(timeout), None) = (peer.broker().idle_timeout, agreed.outgoing)
+            && self.heart_beats.tick(cx, timeout / 3)
+        {
+            // Queueing a heart-beat fails only when the session is ending.
+            let _: Result<(), _> = protocol.send_heart_beat();
         }
         #[cfg(feature = "websocket")]
         if let Framing::WebSocket(socket) = &mut self.framing {

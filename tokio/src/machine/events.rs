@@ -174,11 +174,11 @@ impl Machine {
             self.early_replies.keep_if_reply(message.as_frame());
             return;
         };
-        if ticket.is_none() {
-            if let Err(error) = self.check_missing_ack(key, &message) {
-                self.close_reason = Some(CloseReason::Protocol(error));
-                return;
-            }
+        if ticket.is_none()
+            && let Err(error) = self.check_missing_ack(key, &message)
+        {
+            self.close_reason = Some(CloseReason::Protocol(error));
+            return;
         }
         // A message proves that its SUBSCRIBE took effect, even if no receipt ever arrives.
         if let Some(receipt) = confirms {

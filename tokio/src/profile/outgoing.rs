@@ -85,15 +85,15 @@ impl OutgoingMessage {
             SendRequest::new(destination).content_length(self.content_length)
         };
         let mut request = request.body(body);
-        if let Some(content_type) = peer.content_type(destination, &self.body) {
-            if self.header("content-type").is_none() {
-                request = request.header("content-type", content_type);
-            }
+        if let Some(content_type) = peer.content_type(destination, &self.body)
+            && self.header("content-type").is_none()
+        {
+            request = request.header("content-type", content_type);
         }
-        if let Some(routing_type) = routing_type {
-            if self.header("destination-type").is_none() {
-                request = request.header("destination-type", routing_type);
-            }
+        if let Some(routing_type) = routing_type
+            && self.header("destination-type").is_none()
+        {
+            request = request.header("destination-type", routing_type);
         }
         let persistent = self.header("persistent");
         // This precedes the caller's headers, because RabbitMQ lets only a later `durable` override it.

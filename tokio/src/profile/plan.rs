@@ -182,7 +182,8 @@ fn make_durable(
 
 /// Returns the headers that the application has set. Computed ones take precedence over fixed ones.
 fn own_headers(options: &SubscribeOptions) -> OwnedHeaders {
-    let computed = options.header_source.as_ref().map(|source| source()).unwrap_or_default();
+    let computed =
+        options.header_source.as_ref().map_or_else(OwnedHeaders::default, |source| source());
     let mut headers = options.headers.clone();
     headers.retain(|(name, _)| value_of(&computed, name).is_none());
     headers.extend(computed);

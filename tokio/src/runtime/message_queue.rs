@@ -444,10 +444,10 @@ impl MessageQueue {
         struct Reader<'a>(Option<&'a MessageQueue>);
         impl Drop for Reader<'_> {
             fn drop(&mut self) {
-                if let Some(messages) = self.0 {
-                    if messages.replace_reader(&mut messages.lock(), None).is_some() {
-                        messages.custody.signals.request_catch_up();
-                    }
+                if let Some(messages) = self.0
+                    && messages.replace_reader(&mut messages.lock(), None).is_some()
+                {
+                    messages.custody.signals.request_catch_up();
                 }
             }
         }

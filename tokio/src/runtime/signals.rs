@@ -184,10 +184,10 @@ impl HandOver {
         if previous == Some(signals.waits.load(Relaxed)) {
             return;
         }
-        if let Ok(runtime) = Handle::try_current() {
-            if runtime.runtime_flavor() != RuntimeFlavor::CurrentThread {
-                runtime.spawn(async {});
-            }
+        if let Ok(runtime) = Handle::try_current()
+            && runtime.runtime_flavor() != RuntimeFlavor::CurrentThread
+        {
+            runtime.spawn(async {});
         }
     }
 }

@@ -208,10 +208,10 @@ impl<W: Sink<M, Error: Into<BoxError>> + Unpin, M> WebSocket<W, M> {
         if self.unflushed_pongs >= MAX_UNFLUSHED_PONGS {
             return self.poll_flush_sink(cx);
         }
-        if self.unflushed_pongs > 0 {
-            if let Poll::Ready(Err(error)) = self.poll_flush_sink(cx) {
-                self.pong_error.get_or_insert(error);
-            }
+        if self.unflushed_pongs > 0
+            && let Poll::Ready(Err(error)) = self.poll_flush_sink(cx)
+        {
+            self.pong_error.get_or_insert(error);
         }
         Poll::Ready(Ok(()))
     }

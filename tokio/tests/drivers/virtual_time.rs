@@ -154,7 +154,7 @@ fn flush_fails_if_the_session_discarded_frames() {
         assert!(matches!(driver.session().poll_event(Duration::ZERO), Some(Event::Closed(_))));
         let result = driver.poll_flush(&mut cx(), Duration::ZERO);
         assert_eq!(result.map_err(|error| error.kind()), Poll::Ready(expected));
-        assert!(driver.transport().writes.is_empty());
+        assert_eq!(driver.transport().writes.len(), 0);
     }
 }
 

@@ -21,7 +21,7 @@ async fn messages_that_are_awaited_together_keep_their_order() {
         let client = broker.config().max_pending(max_pending).connect().await.unwrap();
         let send = |number: u32| {
             let send = client.send("/queue/a").body(number.to_string());
-            if number % 7 == 0 { send.no_receipt() } else { send }.into_future()
+            if number.is_multiple_of(7) { send.no_receipt() } else { send }.into_future()
         };
         try_join_all((0..500).map(send)).await.unwrap();
         stream::iter(500..1000).map(send).buffered(200).try_collect::<()>().await.unwrap();

@@ -109,7 +109,7 @@ async fn each_reader_of_a_read_is_woken_once() {
         for reader in readers {
             assert_eq!(reader.batches(), [2, 2, 2], "{count} readers");
         }
-        assert!(without_messages.batches().is_empty());
+        assert_eq!(without_messages.batches().len(), 0);
     }
 }
 

@@ -298,7 +298,7 @@ async fn close_at_subscribe(
     let (config, mut peer) = Peer::attach(plain().receipts(true));
     let (longest_wait, result) = watch::channel(Duration::ZERO);
     tokio::spawn(async move {
-        for session in 1.. {
+        for session in 1..=u64::MAX {
             let mut socket = accept_async(peer.stream().await).await.unwrap();
             socket.next().await.unwrap().unwrap();
             socket.send(format!("CONNECTED\nversion:1.2\n{server}\n\0").into()).await.unwrap();

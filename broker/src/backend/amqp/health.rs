@@ -28,10 +28,10 @@ impl Monitor {
     /// Returns the reason why RabbitMQ cannot be used, if there is one.
     pub(super) async fn check(&self, endpoint: &Endpoint) -> Result<(), String> {
         let mut state = self.0.lock().await;
-        if let Some((time, result)) = &state.last {
-            if time.elapsed() < REUSE {
-                return result.clone();
-            }
+        if let Some((time, result)) = &state.last
+            && time.elapsed() < REUSE
+        {
+            return result.clone();
         }
         let result = match timeout(TIMEOUT, state.probe(endpoint)).await {
             Ok(Ok(())) => Ok(()),

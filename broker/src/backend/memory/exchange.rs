@@ -67,7 +67,7 @@ impl Exchanges {
     /// Returns the queues that match a routing key, without duplicates.
     pub(super) fn route(&self, name: &str, key: &str) -> Vec<QueueId> {
         let exchange = self.all.iter().find(|(known, _)| *known == name);
-        exchange.map(|(_, exchange)| exchange.route(key)).unwrap_or_default()
+        exchange.map_or_else(Vec::new, |(_, exchange)| exchange.route(key))
     }
 
     pub(super) fn bind(&mut self, name: &str, key: &SharedStr, queue: QueueId) {
@@ -108,8 +108,7 @@ impl Exchange {
             ExchangeKind::Direct | ExchangeKind::Topic => self
                 .bindings
                 .get(key)
-                .map(|queues| queues.iter().copied().collect())
-                .unwrap_or_default(),
+                .map_or_else(Vec::new, |queues| queues.iter().copied().collect()),
             ExchangeKind::Fanout => self.bindings.values().flatten().copied().collect(),
         };
         if !self.patterns.is_empty() {

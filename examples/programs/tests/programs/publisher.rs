@@ -42,7 +42,7 @@ async fn confirmed_messages_are_stored_without_close(broker: &Broker) {
         publisher.publish(&queue, body.as_bytes()).unwrap();
     }
     drop(publisher);
-    assert!(broker.drain(&queue).await == bodies);
+    assert!(broker.drain(&queue).await == bodies, "the queue holds other bodies");
 }
 
 on_every_broker!(refused_send_has_the_reason_and_ends_the_publisher);

@@ -273,10 +273,11 @@ impl Acks {
         };
         let mut overridden = BTreeSet::new();
         for earlier in self.earlier(ack, is_covered) {
-            if let Some(Row { hold: Some(hold), .. }) = self.rows.get(&earlier) {
-                if hold.is_reserved && hold.head != number {
-                    overridden.insert(hold.transaction);
-                }
+            if let Some(Row { hold: Some(hold), .. }) = self.rows.get(&earlier)
+                && hold.is_reserved
+                && hold.head != number
+            {
+                overridden.insert(hold.transaction);
             }
             self.end(earlier, ack.verdict.state());
         }

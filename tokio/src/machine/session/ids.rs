@@ -50,10 +50,10 @@ impl EndedIds {
         if is_new {
             self.order.push_back(id.to_owned());
         }
-        if self.latest.len() > MAX_ENDED {
-            if let Some(oldest) = self.order.pop_front() {
-                self.latest.remove(&oldest);
-            }
+        if self.latest.len() > MAX_ENDED
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.latest.remove(&oldest);
         }
     }
 

@@ -46,6 +46,7 @@ impl<I: Clock> Application<Server<I, usize>> for Broker {
         self.subscription.is_some() && self.next_number < count.min(window_end)
     }
 
+    #[expect(clippy::unused_async_trait_impl, reason = "`ready` would wrap each of three returns")]
     async fn handle(
         &mut self,
         server: &mut Server<I, usize>,

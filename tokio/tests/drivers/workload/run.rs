@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::plan::{Carrier, End, Handler, MAX_BODY_LEN, Peer, Plan};
 
-pub(super) const NEVER: Duration = Duration::from_secs(30 * 24 * 3600);
+pub(super) const NEVER: Duration = Duration::from_hours(30 * 24);
 pub(super) const BACKOFF: Duration = Duration::from_millis(10);
 /// The limit for unacknowledged messages, and for messages that wait for a receipt.
 pub(super) const WINDOW: u16 = 100;
@@ -109,7 +109,7 @@ impl Run {
 
     /// Simulates the time that the client's handler needs for a message.
     pub(super) async fn handle(&self, number: usize) {
-        let is_long_job = number % self.plan.count().div_ceil(20) == 0;
+        let is_long_job = number.is_multiple_of(self.plan.count().div_ceil(20));
         match self.plan.handler {
             Handler::Awaits if is_long_job => self.sleep(3).await,
             Handler::Awaits => tokio::task::yield_now().await,
