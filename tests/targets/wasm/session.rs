@@ -26,6 +26,10 @@ pub extern "C" fn time_to_notice_silence(now_ms: f64) -> u32 {
                 assert_eq!(frame.body(), "hello");
                 pair.is_stalled = true;
             }
+            // A server waits one interval less than a client.
+            PairEvent::Server(server::Event::Closed {
+                reason: CloseReason::PeerSilent, ..
+            }) => {}
             PairEvent::Client(client::Event::Closed(CloseReason::PeerSilent)) => {
                 return (pair.now - start).as_millis().try_into().unwrap();
             }
