@@ -155,7 +155,8 @@ fn the_pages_name_every_example() {
 fn example(name: &str, url: &str) -> Command {
     stomp_test::open_files::raise_limit();
     let test = std::env::current_exe().unwrap();
-    let mut command = Command::new(test.ancestors().nth(2).unwrap().join("examples").join(name));
+    let mut folders = test.ancestors().map(|folder| folder.join("examples"));
+    let mut command = Command::new(folders.find(|folder| folder.is_dir()).unwrap().join(name));
     command.arg(url).kill_on_drop(true);
     command
 }
