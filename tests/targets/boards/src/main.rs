@@ -9,6 +9,8 @@ mod session;
 
 use core::panic::PanicInfo;
 
+// Links its implementation of critical sections.
+use cortex_m as _;
 use cortex_m_rt::{STACK_PAINT_VALUE, entry};
 use cortex_m_semihosting::{debug, hprintln};
 use embedded_alloc::LlffHeap;
