@@ -170,7 +170,7 @@ async fn rabbitmq_gets_the_acks_before_commit_only_without_a_send() {
     for (has_send, unsubscribes, frames) in [
         (true, false, "BEGIN SEND COMMIT ACK:a ACK:b ACK:c"),
         (false, false, "BEGIN ACK:a ACK:b ACK:c COMMIT"),
-        (true, true, "BEGIN SEND COMMIT BEGIN ACK:a ACK:b ACK:c UNSUBSCRIBE:1 COMMIT"),
+        (true, true, "BEGIN SEND BEGIN ACK:a ACK:b ACK:c UNSUBSCRIBE:1 COMMIT COMMIT"),
         (false, true, "BEGIN ACK:a ACK:b ACK:c UNSUBSCRIBE:1 COMMIT"),
     ] {
         let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
@@ -193,7 +193,7 @@ async fn rabbitmq_gets_the_acks_before_commit_only_without_a_send() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unsubscribe_waits_for_the_last_of_several_transactions_on_rabbitmq() {
+async fn unsubscribe_precedes_the_end_of_each_of_several_transactions_on_rabbitmq() {
     let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
     let (jobs, [a, b, _]) = three_jobs(&client, &mut connection, AckMode::ClientIndividual).await;
     let work = async {
@@ -205,11 +205,12 @@ async fn unsubscribe_waits_for_the_last_of_several_transactions_on_rabbitmq() {
         jobs.unsubscribe().await?;
         let [first, second] = transactions;
         first.commit().await?;
-        second.commit().await
+        second.abort().await
     };
     let (result, frames) = tokio::join!(work, confirm_all(&mut connection));
     assert_eq!(result, Ok(()));
-    assert!(frames.ends_with("ACK:a COMMIT COMMIT BEGIN ACK:b UNSUBSCRIBE:1 COMMIT"), "{frames}");
+    let end = "BEGIN ACK:a BEGIN ACK:b UNSUBSCRIBE:1 COMMIT COMMIT ABORT ABORT";
+    assert_eq!(frames, format!("BEGIN BEGIN SEND SEND {end}"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -362,15 +362,6 @@ impl Session {
 
     fn commit(&mut self, key: Key) -> Result<Queued, CallError> {
         let transaction = self.transactions.get_mut(&key).ok_or(CallError::LOST)?;
-        for subscription in
-            transaction.reopen_to_unsubscribe(&mut self.protocol, &mut self.routes, &self.peer)?
-        {
-            // Of several transactions, the last one unsubscribes.
-            if !self.transactions.values().any(|other| other.has_postponed_ack(subscription)) {
-                self.queue_unsubscribe(subscription);
-            }
-        }
-        let transaction = self.transactions.get_mut(&key).ok_or(CallError::LOST)?;
         let queued = transaction.commit(
             &mut self.protocol,
             &mut self.routes,
