@@ -95,6 +95,25 @@ async fn deletion_of_a_private_queue_does_not_overtake_its_dead_letters() {
     assert_eq!(next_jobs(&broker, 1).await, [0]);
 }
 
+#[tokio::test]
+#[ignore = "needs RabbitMQ"]
+async fn refused_send_spares_the_dead_letter_of_a_private_queue() {
+    let broker = start().await;
+    declare(&[]).await;
+    let mut worker = broker.session().await;
+    let route = "x-dead-letter-exchange:\nx-dead-letter-routing-key:a\n";
+    let headers = format!("{route}ack:client-individual\nreceipt:r\n");
+    worker.request(&format!("SUBSCRIBE\nid:0\ndestination:/topic/b\n{headers}\n\0")).await;
+    send_jobs(&broker, "/topic/b", 1).await;
+    let nack = receive_acks(&mut worker, 1).await[0].replace("ACK\n", "NACK\nrequeue:false\n");
+    worker.request("SEND\ndestination:/queue/c\nreceipt:r\n\n\0").await;
+    // The refusal closes the channel before RabbitMQ has confirmed the first of these.
+    let send = |destination| format!("SEND\ndestination:{destination}\npersistent:true\n\n\0");
+    worker.send(&[send("/queue/c"), nack, send("/exchange/missing/x")].concat()).await;
+    assert!(worker.receive().await.starts_with("ERROR\n"));
+    assert_eq!(next_jobs(&broker, 1).await, [0]);
+}
+
 /// Declares the quorum queue `a` with one job, which it drops when that is requeued a second time.
 async fn declare_with_one_job(broker: &TestBroker) {
     declare(&[("x-queue-type", text("quorum")), ("x-delivery-limit", AMQPValue::LongInt(1))]).await;
