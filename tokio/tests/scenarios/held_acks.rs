@@ -214,6 +214,22 @@ async fn unsubscribe_precedes_the_end_of_each_of_several_transactions_on_rabbitm
 }
 
 #[tokio::test(start_paused = true)]
+async fn first_send_after_unsubscribe_is_stale_on_rabbitmq_if_it_asks_for_a_receipt() {
+    for (has_receipt, expected) in [(true, Err(Error::Stale)), (false, Ok(()))] {
+        let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+        let (jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        let work = async {
+            let transaction = client.begin().await?;
+            transaction.ack(&a).await?;
+            jobs.unsubscribe().await?;
+            transaction.send("results").receipt(has_receipt).await?;
+            transaction.commit().await
+        };
+        assert_eq!(tokio::join!(work, confirm_all(&mut connection)).0, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn commit_waits_for_the_receipts_of_its_sends_on_activemq() {
     let rejected = Error::Rejected { message: String::new(), explanation: String::new() };
     for (command, is_nacked, result, frames) in [
