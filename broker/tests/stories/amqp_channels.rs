@@ -97,21 +97,28 @@ async fn deletion_of_a_private_queue_does_not_overtake_its_dead_letters() {
 
 #[tokio::test]
 #[ignore = "needs RabbitMQ"]
-async fn refused_send_spares_the_dead_letter_of_a_private_queue() {
-    let broker = start().await;
-    declare(&[]).await;
-    let mut worker = broker.session().await;
-    let route = "x-dead-letter-exchange:\nx-dead-letter-routing-key:a\n";
-    let headers = format!("{route}ack:client-individual\nreceipt:r\n");
-    worker.request(&format!("SUBSCRIBE\nid:0\ndestination:/topic/b\n{headers}\n\0")).await;
-    send_jobs(&broker, "/topic/b", 1).await;
-    let nack = receive_acks(&mut worker, 1).await[0].replace("ACK\n", "NACK\nrequeue:false\n");
-    worker.request("SEND\ndestination:/queue/c\nreceipt:r\n\n\0").await;
-    // The refusal closes the channel before RabbitMQ has confirmed the first of these.
-    let send = |destination| format!("SEND\ndestination:{destination}\npersistent:true\n\n\0");
-    worker.send(&[send("/queue/c"), nack, send("/exchange/missing/x")].concat()).await;
-    assert!(worker.receive().await.starts_with("ERROR\n"));
-    assert_eq!(next_jobs(&broker, 1).await, [0]);
+async fn refused_send_spares_the_dead_letter_of_a_temporary_queue() {
+    for (destination, flag) in [
+        ("/topic/b", ""),
+        ("/queue/brief", "auto-delete:true\n"),
+        ("/queue/own", "exclusive:true\n"),
+    ] {
+        let broker = start().await;
+        declare(&[]).await;
+        let mut worker = broker.session().await;
+        let route = "x-dead-letter-exchange:\nx-dead-letter-routing-key:a\n";
+        let headers = format!("destination:{destination}\n{flag}{route}ack:client-individual\n");
+        worker.request(&format!("SUBSCRIBE\nid:0\n{headers}receipt:r\n\n\0")).await;
+        worker.request("SEND\ndestination:/queue/c\nreceipt:r\n\n\0").await;
+        send_jobs(&broker, &destination.replace("/queue/", "/amq/queue/"), 1).await;
+        let ack = receive_acks(&mut worker, 1).await.remove(0);
+        let nack = ack.replace("ACK\n", "NACK\nrequeue:false\n");
+        // The refusal closes the channel before RabbitMQ has confirmed the first of these.
+        let send = |to| format!("SEND\ndestination:{to}\npersistent:true\n\n\0");
+        worker.send(&[send("/queue/c"), nack, send("/exchange/missing/x")].concat()).await;
+        assert!(worker.receive().await.starts_with("ERROR\n"));
+        assert_eq!(next_jobs(&broker, 1).await, [0], "{destination}");
+    }
 }
 
 /// Declares the quorum queue `a` with one job, which it drops when that is requeued a second time.
