@@ -133,7 +133,8 @@ async fn slow_link() -> io::Result<DuplexStream> {
 #[test]
 #[ignore = "needs STOMP_SPRING_RELAY"]
 fn relayed_backlog_needs_a_prefetch_that_fits_into_springs_buffer() {
-    for (prefetch, fits) in [(10, true), (32, false)] {
+    // Spring's buffer fills only behind that of its socket, which Linux can grow to 4 MiB.
+    for (prefetch, fits) in [(10, true), (200, false)] {
         run_only(&[Relay], async |f| {
             let sender = f.direct_client().await;
             for index in 0..COUNT {
