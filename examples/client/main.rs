@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! cargo run --example client -- 127.0.0.1:61613 send /queue/a hello
-//! cargo run --example client -- 127.0.0.1:61613 subscribe /queue/a --ack client --count 1
+//! cargo run --example client -- 127.0.0.1:61613 subscribe /queue/a --count 1
 //! ```
 
 mod failure;

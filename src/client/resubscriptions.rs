@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 
 use super::receipts::{OutboxRange, parse_generated_id};
+use super::subscribe_frame::BrokerState;
 use super::subscriptions::{ActiveSubscription, Subscriptions};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{Command, name};
@@ -50,6 +51,7 @@ impl Resubscriptions {
         &mut self,
         subscriptions: &mut Subscriptions,
         connection: &mut Connection<impl Instant>,
+        broker: &mut BrokerState,
         version: Version,
     ) -> Vec<SubscriptionHandle> {
         debug_assert!(self.pending.is_empty(), "a session resubscribes only once");
@@ -58,7 +60,7 @@ impl Resubscriptions {
             let handle = subscription.handle;
             let write = |out: &mut BytesMut| -> Result<(), EncodeError> {
                 let mut head = HeadWriter::new(out, Command::Subscribe, version);
-                subscription.write(&mut head)?;
+                broker.write_subscribe(subscription, version, &mut head)?;
                 head.raw_header(
                     name::RECEIPT,
                     format!("{RECEIPT_PREFIX}{}", handle.number).as_bytes(),
@@ -69,7 +71,10 @@ impl Resubscriptions {
             let start = connection.outbox.end();
             if connection.queue(write, &[]).is_err() {
                 not_renewed.push(handle);
-            } else if connection.can_write() {
+                continue;
+            }
+            broker.subscribe_queued(subscription);
+            if connection.can_write() {
                 let frame = OutboxRange { start, end: connection.outbox.end() };
                 self.pending.insert(
                     handle.number.get(),

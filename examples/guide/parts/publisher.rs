@@ -1,6 +1,6 @@
 //! A blocking publisher whose API shows no type of stomp-proto.
 //!
-//! It does not subscribe or reconnect, and sends no heart-beats, because its driver runs only
+//! It does not subscribe or reconnect, and offers no heart-beats, because its driver runs only
 //! during calls.
 //!
 //! After any error, drop the publisher and open another. Otherwise a later error can belong to an
@@ -35,7 +35,7 @@ impl Publisher {
         Ok(Self { driver })
     }
 
-    /// Sends a persistent message, and waits until the broker has accepted it.
+    /// Sends a message, and waits until the broker has accepted it.
     pub fn publish(&mut self, destination: &str, body: &[u8]) -> io::Result<()> {
         // Messages that timed out may have filled the outbox, so let the driver write first.
         while let Ok(event) = self.driver.next_event_timeout(Duration::ZERO) {
@@ -43,7 +43,7 @@ impl Publisher {
         }
         let client = self.driver.session();
         let receipt = client.next_receipt();
-        let request = SendRequest::new(destination).header("persistent", "true").receipt(receipt);
+        let request = SendRequest::new(destination).receipt(receipt);
         client.send(&request.body(body.to_vec())).map_err(error)?;
         loop {
             match check(self.driver.next_event())? {

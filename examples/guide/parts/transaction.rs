@@ -5,7 +5,7 @@ use stomp_proto::client::{AckToken, EndTransaction, Event, Message, ReceiptId, S
 use stomp_proto::{Client, RequestError};
 
 /// Splits each job into words, and sends them in one transaction.
-/// Subscribe to the jobs in `client-individual` mode, with a prefetch.
+/// Subscribe to the jobs with `SubscribeRequest::queue`.
 #[derive(Default)]
 struct Splitter {
     /// The unacknowledged jobs, each with the receipts that it still waits for.
@@ -50,8 +50,7 @@ fn send_words(
     // Rule 1: ask for a receipt on each SEND and on COMMIT, and commit without waiting for them.
     for word in String::from_utf8_lossy(job.body()).split_whitespace() {
         let receipt = client.next_receipt();
-        let request = SendRequest::new("/queue/words").header("persistent", "true");
-        let request = request.body(word.to_owned());
+        let request = SendRequest::new("/queue/words").body(word.to_owned());
         let queued = client.send(&request.transaction(&transaction).receipt(receipt));
         if let Err(error) = queued {
             // The outbox is full, for example. Rule 4: after ABORT, forget the receipts.

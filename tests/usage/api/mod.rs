@@ -55,6 +55,7 @@ public_types! {
     client::AckRequest<'static>,
     client::AckToken,
     client::BeginTransaction<'static>,
+    client::BrokerKind,
     client::Client<Now>,
     client::ClientConfig,
     client::ConnectCommand,

@@ -5,6 +5,7 @@ mod query;
 #[cfg_attr(not(any(target_os = "linux", target_os = "android")), path = "quick_ack/unsupported.rs")]
 mod quick_ack;
 mod tcp;
+#[cfg(feature = "websocket")]
 mod ticker;
 #[cfg(feature = "tls-no-provider")]
 mod tls;
@@ -22,7 +23,6 @@ use tokio::time::Instant;
 
 use self::quick_ack::QuickAck;
 pub(crate) use self::tcp::Candidates;
-use self::ticker::Ticker;
 use crate::address::Address;
 use crate::config::{AsyncSocket, Config};
 use crate::error::{ConnectError, explain};
@@ -34,8 +34,6 @@ use crate::transport::{ByteStream, Received, Transport};
 pub(crate) struct Connection {
     framing: Framing,
     subprotocol: Option<Version>,
-    /// Paces the heart-beats for a broker that needs them although none were negotiated.
-    heart_beats: Ticker,
     quick_ack: QuickAck,
     /// How many bytes at the start of the outbox an earlier write has left, and so has logged.
     logged_len: usize,
@@ -90,7 +88,7 @@ async fn open_socket(
 
 impl Connection {
     fn new(framing: Framing, subprotocol: Option<Version>, quick_ack: QuickAck) -> Self {
-        Self { framing, subprotocol, heart_beats: Ticker::default(), quick_ack, logged_len: 0 }
+        Self { framing, subprotocol, quick_ack, logged_len: 0 }
     }
 
     /// Returns the version that the WebSocket handshake selected.
@@ -110,6 +108,10 @@ impl Connection {
 
     /// Keeps the server from closing the connection for idleness or for an oversized WebSocket message,
     /// and from pausing its writes. Call it before each I/O step of an established session.
+    #[cfg_attr(
+        not(feature = "websocket"),
+        expect(unused_variables, reason = "WebSocket needs them")
+    )]
     pub(crate) fn keep_alive(
         &mut self,
         cx: &mut Context<'_>,
@@ -120,13 +122,6 @@ impl Connection {
         // the first request.
         if peer.endpoint().delays_small_writes {
             self.quick_ack.enable();
-        }
-        let agreed = protocol.heart_beat();
-        if let (Some(timeout), None) = (peer.broker().idle_timeout, agreed.outgoing)
-            && self.heart_beats.tick(cx, timeout / 3)
-        {
-            // Queueing a heart-beat fails only when the session is ending.
-            let _: Result<(), _> = protocol.send_heart_beat();
         }
         #[cfg(feature = "websocket")]
         if let Framing::WebSocket(socket) = &mut self.framing {

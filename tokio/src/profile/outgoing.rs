@@ -96,13 +96,17 @@ impl OutgoingMessage {
             request = request.header("destination-type", routing_type);
         }
         let persistent = self.header("persistent");
-        // This precedes the caller's headers, because RabbitMQ lets only a later `durable` override it.
+        // Unlike the core, this also covers an unidentified server and a copy. It precedes the caller's
+        // headers, because RabbitMQ lets only a later `durable` override it.
         if persistent.is_none() {
             request = request.header("persistent", "true");
         }
         // Without the header the message is not persistent either, but its queue is an ordinary one.
         let omits_persistent = persistent.is_some_and(|value| value.eq_ignore_ascii_case("false"))
             && peer.broker().declares_with_persistent;
+        if omits_persistent {
+            request = request.remove_header("persistent");
+        }
         for (name, value) in &self.headers {
             if !(omits_persistent && name == "persistent") {
                 request = request.header(name, value);

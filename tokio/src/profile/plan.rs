@@ -105,8 +105,8 @@ impl Plan {
 
         let mut prefetch = options.prefetch.or(default_prefetch);
         if let Some(count) = prefetch {
-            for (name, value) in peer.prefetch_headers(count, ack_mode) {
-                add_if_missing(&mut headers, name, &value);
+            for (name, value) in peer.broker().kind.prefetch_headers(count, ack_mode) {
+                add_if_missing(&mut headers, name, &value.to_string());
             }
         } else if let Some(name) = peer.broker().inherited_prefetch_header {
             // A relay's application may refuse the header, unless it has accepted one before.
@@ -139,7 +139,7 @@ fn mode_for_single_acks(
     let holds_several =
         options.acking == Acking::Required && options.chosen_limit().is_some_and(|count| count > 1);
     let needs_individual =
-        peer.endpoint().is_relay || (holds_several && peer.broker().name.is_some());
+        peer.endpoint().is_relay || (holds_several && peer.broker().is_identified);
     if version == Some(Version::V1_0) && !needs_individual {
         AckMode::Client
     } else {
@@ -172,7 +172,7 @@ fn make_durable(
         add_if_missing(headers, "exclusive", "false");
         add_if_missing(headers, "x-queue-name", name);
     }
-    if peer.broker().name.is_none() {
+    if !peer.broker().is_identified {
         for header in DURABLE_NAMES {
             add_if_missing(headers, header, name);
         }

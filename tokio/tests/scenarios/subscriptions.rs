@@ -109,7 +109,11 @@ async fn id_prefetch_and_the_headers_of_unsubscribe_reach_the_broker() {
     let subscribe = client.subscribe("/topic/a").id("2").prefetch(7);
     let (durable, frame) = connection.confirm_call(subscribe).await;
     let values = ["id", "prefetch-count", "activemq.prefetchSize"].map(|name| header(&frame, name));
-    assert_eq!(values, ["2", "7", "7"].map(Some));
+    assert_eq!(
+        values,
+        [Some("2"), Some("7"), None],
+        "in `auto` mode, Artemis would stall at the last"
+    );
     assert!(matches!(client.subscribe("/b").id("2").await, Err(Error::Refused(_))));
     let (_other, frame) = connection.confirm_call(client.subscribe("/b")).await;
     assert_eq!(header(&frame, "id"), Some("3"));

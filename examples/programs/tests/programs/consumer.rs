@@ -67,6 +67,6 @@ fn subscribed() -> (Program, TcpStream) {
     let (program, mut socket) = launch::client(CONSUMER);
     play(&mut socket, SessionStage::Connected).unwrap();
     let subscribe = read_frame(&mut socket).unwrap();
-    assert!(subscribe.contains("\nack:client-individual\nprefetch-count:10\n"), "{subscribe}");
+    assert!(subscribe.contains("\nack:client-individual\nprefetch-count:1\n"), "{subscribe}");
     (program, socket)
 }

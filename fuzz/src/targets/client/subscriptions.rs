@@ -3,13 +3,15 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::mem;
 
-use stomp_proto::client::{AckMode, Connected, Message, ReceiptId, SubscriptionHandle};
+use stomp_proto::client::{AckMode, BrokerKind, Connected, Message, ReceiptId, SubscriptionHandle};
 use stomp_proto::{Command, Frame, Version};
 
 #[derive(Clone, Debug)]
 pub(super) struct Subscription {
     pub(super) id: String,
     pub(super) mode: AckMode,
+    /// Whether `SubscribeRequest::queue` has left the mode to the client.
+    pub(super) is_queue: bool,
     pub(super) header: (&'static str, &'static str),
 }
 
@@ -79,6 +81,15 @@ impl Subscriptions {
         });
         assert_eq!(connected.not_renewed(), dropped);
         self.resubscribed = self.active.clone();
+        let may_be_strict = matches!(
+            BrokerKind::of(connected.as_frame()),
+            BrokerKind::Generic | BrokerKind::StompBroker
+        );
+        for subscription in self.resubscribed.values_mut() {
+            if subscription.is_queue && may_be_strict && connected.version() == Version::V1_0 {
+                subscription.mode = AckMode::Client;
+            }
+        }
     }
 
     pub(super) fn check_message(&self, message: &Message) {
