@@ -7,13 +7,14 @@ import signal
 import time
 import urllib.parse
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
 from harness import place
 from harness.ports import Ports
 from harness.process import ProcessError, output_of, running
+from harness.shortest import orders_across_restart
 from peers.activemq import ActiveMq, activemq
 from peers.artemis import artemis
 from peers.broker import broker
@@ -128,7 +129,10 @@ def check_restarts(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
 
 
 def _check_restart(name: str, folder: Path, ports: Ports, start: Callable, routes: Callable) -> None:
-    summary = _run_with_kills("restarts::", folder / f"restarts-{name}", ports, start, routes)
+    def orders(urls: dict[str, str]) -> AbstractContextManager[None]:
+        return orders_across_restart(name, urllib.parse.urlsplit(urls[name]).port)
+
+    summary = _run_with_kills("restarts::", folder / f"restarts-{name}", ports, start, routes, orders)
     print(f"ok    restart  {name}  {summary}", flush=True)
 
 
@@ -140,10 +144,13 @@ def check_crashes(folder: Path, ports: Ports) -> None:
     print(f"ok    crashes  RabbitMQ  {summary}", flush=True)
 
 
-def _run_with_kills(test: str, base: Path, ports: Ports, start: Callable, routes: Callable) -> str:
+def _run_with_kills(
+    test: str, base: Path, ports: Ports, start: Callable, routes: Callable, around: Callable = nullcontext
+) -> str:
     """Runs a test, and kills and restarts its server whenever the test asks. Returns the test's summary.
 
-    `routes` returns the URLs that lead to the server, by the title of what the client connects to.
+    `routes` returns the URLs that lead to the server, by the title of what the client connects to. `around`
+    takes those, and returns a context manager for another check that shares the restarts.
     """
     base.mkdir()
     log = base / "test.log"
@@ -151,8 +158,10 @@ def _run_with_kills(test: str, base: Path, ports: Ports, start: Callable, routes
     own_ports = copy.copy(ports)
     with ExitStack() as instance:
         server = instance.enter_context(start(base, copy.copy(own_ports)))
-        env = {"STOMP_CRASHING": "\n".join(f"{title},{url}" for title, url in routes(server).items())}
-        with running([*SUITE, "--nocapture", test], log, lambda: "running 1 test" in log.read_text(), env, TIMEOUT):
+        urls = routes(server)
+        env = {"STOMP_CRASHING": "\n".join(f"{title},{url}" for title, url in urls.items())}
+        command = [*SUITE, "--nocapture", test]
+        with around(urls), running(command, log, lambda: "running 1 test" in log.read_text(), env, TIMEOUT):
             kills, deadline = 0, time.monotonic() + TIMEOUT
             while "test result:" not in (output := log.read_text()) and time.monotonic() < deadline:
                 if output.count(KILL_REQUEST) > kills:
@@ -161,7 +170,7 @@ def _run_with_kills(test: str, base: Path, ports: Ports, start: Callable, routes
                     server = instance.enter_context(start(base, copy.copy(own_ports)))
                     kills, deadline = kills + 1, time.monotonic() + TIMEOUT
                 time.sleep(0.05)
-    summary = re.search("summary: (.*)", output)
-    if "test result: ok" not in output or not summary:
-        raise ProcessError(f"{test} failed in {base.name} after {kills} kills:\n{output}")
+            summary = re.search("summary: (.*)", output)
+            if "test result: ok" not in output or not summary:
+                raise ProcessError(f"{test} failed in {base.name} after {kills} kills:\n{output}")
     return summary[1]
