@@ -4,16 +4,19 @@ use core::hint::black_box;
 use core::time::Duration;
 
 use bytes::{Buf, Bytes};
-use stomp_proto::client::SendRequest;
+use stomp_proto::client::{BrokerKind, SendRequest};
 use stomp_proto::server::{Delivery, Event};
 use stomp_proto::{AckMode, HeartBeat, Io};
 
 use crate::corpus::{self, BATCH, SMALL};
 use crate::runner::Runner;
 use crate::sessions::{
-    confirm, connected, deliver, drain, relay, send_with_receipt, settle_batch, subscribed,
+    confirm, connected, deliver, drain, relay, send_with_receipt, sender, settle_batch, subscribed,
     subscriber,
 };
+
+const PERSISTENT: (&str, &str) = ("persistent", "true");
+const ANYCAST: (&str, &str) = ("destination-type", "ANYCAST");
 
 pub(crate) fn jobs(runner: &mut impl Runner) {
     for (name, value) in [
@@ -22,6 +25,14 @@ pub(crate) fn jobs(runner: &mut impl Runner) {
         ("client/send/url-without-colons", "https_//shop.example.com_8443/orders/4711"),
     ] {
         runner.job(name, 1, || send(value));
+    }
+    for (name, broker, by_hand) in [
+        ("client/send/rabbitmq", BrokerKind::RabbitMq, &[][..]),
+        ("client/send/rabbitmq-by-hand", BrokerKind::Generic, &[PERSISTENT]),
+        ("client/send/artemis", BrokerKind::Artemis, &[]),
+        ("client/send/artemis-by-hand", BrokerKind::Generic, &[PERSISTENT, ANYCAST]),
+    ] {
+        runner.job(name, 1, || send_to_broker(broker, by_hand));
     }
     runner.job("client/confirm-one-of-1000", 1, || confirm_one(1000));
     runner.job("client/small/poll-event", BATCH, || receive(4 * SMALL.len()));
@@ -70,6 +81,21 @@ fn send(last_value: &'static str) -> impl FnMut() {
         let [(_, destination), others @ ..] = black_box(&headers);
         let mut request = SendRequest::new(destination).body(body.clone());
         for (name, value) in others {
+            request = request.header(name, value);
+        }
+        client.send(&request).expect("a valid request");
+        drain(&mut client);
+    }
+}
+
+/// Like [`send`], with headers that the client adds for the broker, or that are set by hand.
+fn send_to_broker(broker: BrokerKind, by_hand: &'static [(&str, &str)]) -> impl FnMut() {
+    let mut client = sender(broker);
+    let body = Bytes::copy_from_slice(corpus::BODY);
+    move || {
+        let [(_, destination), (name, value), ..] = black_box(&corpus::HEADERS);
+        let mut request = SendRequest::new(destination).body(body.clone()).header(name, value);
+        for (name, value) in by_hand {
             request = request.header(name, value);
         }
         client.send(&request).expect("a valid request");
