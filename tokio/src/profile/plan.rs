@@ -106,7 +106,11 @@ impl Plan {
         let mut prefetch = options.prefetch.or(default_prefetch);
         if let Some(count) = prefetch {
             for (name, value) in peer.broker().kind.prefetch_headers(count, ack_mode) {
-                add_if_missing(&mut headers, name, &value.to_string());
+                // An Artemis that hides its name then sends one message at a time. With a window, each
+                // lost session would use up a delivery of dozens of small ones.
+                if name != "consumer-window-size" || peer.has_window() {
+                    add_if_missing(&mut headers, name, &value.to_string());
+                }
             }
         } else if let Some(name) = peer.broker().inherited_prefetch_header {
             // A relay's application may refuse the header, unless it has accepted one before.

@@ -141,6 +141,14 @@ async fn prefetch_is_translated_for_the_server_of_each_session() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn unidentified_server_gets_no_window() {
+    let (client, _peer, mut connection) = start(config()).await;
+    let (_jobs, frame) = connection.confirm_call(client.subscribe("/queue/a").prefetch(10)).await;
+    let names = ["prefetch-count", "activemq.prefetchSize", "consumer-window-size"];
+    assert_eq!(names.map(|name| header(&frame, name)), [Some("10"), Some("10"), None]);
+}
+
 /// Sends a body directly, in a transaction and as a request, and checks the `content-type` of each.
 async fn assert_content_type(
     profile: Profile,
