@@ -86,6 +86,23 @@ async fn headers_of_the_session_the_queue_and_the_delivery_are_omitted_and_docum
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn values_at_which_rabbitmq_ends_the_session_are_omitted() {
+    for (line, is_copied) in [
+        ("timestamp:1799409600", true),
+        ("timestamp:2027-01-08", false),
+        ("priority:9", true),
+        ("priority:high", false),
+        ("priority:", false),
+        ("reply-to:/reply-queue/a", true),
+        ("reply-to:/reply-queue/", false),
+    ] {
+        let mut session = Session::receive(&format!("{line}\n"), "").await;
+        let expected = if is_copied { format!("{line}\n\n") } else { "\n".to_owned() };
+        assert_eq!(session.forwarded().await, expected);
+    }
+}
+
 /// Returns the header names in a source file's arrays whose names end with `_ARGUMENTS`.
 fn argument_names(source: &str) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
