@@ -9,7 +9,7 @@ use stomp_proto::{Frame, Version};
 use tokio::time::Instant;
 
 use crate::error::{ConnectError, Failure};
-use crate::profile::Profile;
+use crate::profile::{DeadLetterRules, Profile};
 
 /// A snapshot of a client's connection, returned by [`Client::state`](crate::Client::state).
 #[derive(Clone, Debug)]
@@ -25,6 +25,7 @@ pub struct State {
     pub last_error: Option<Failure>,
     /// The server profile of the latest session, or [`Profile::Generic`] before the first.
     pub profile: Profile,
+    pub(crate) server: Server,
     /// The CONNECTED frame of the latest session, or `None` before the first.
     pub connected_frame: Option<Frame>,
     pub(crate) connected_body: ConnectedBody,
@@ -84,6 +85,14 @@ impl State {
     pub fn connected_body(&self) -> &Bytes {
         &self.connected_body.0
     }
+}
+
+/// What the handles need to know about the server of the latest session.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Server {
+    /// Its position among the configured addresses, several of which can have one host and port.
+    pub(crate) address_index: usize,
+    pub(crate) dead_letters: DeadLetterRules,
 }
 
 /// Keeps the body of CONNECTED out of `Debug`, because it may contain a token.

@@ -36,9 +36,8 @@ use std::sync::Arc;
 use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag, TextMergeStream};
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
-use stomp_test::peer::ClosedPort;
 use stomp_tokio::{
-    Backoff, Client, Config, ConnectionEvent, HeartBeat, Message, Profile, SendError, Subscription,
+    Backoff, Client, Config, ConnectionEvent, Message, Profile, SendError, Subscription,
     WorkerError, testing,
 };
 use tokio::io::{
@@ -49,6 +48,8 @@ use tokio::process::Command;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Fails a test that hangs.
 async fn with_timeout<T>(test: impl Future<Output = T>) -> T {
@@ -279,93 +280,47 @@ async fn the_worker_survives_broker_restarts() {
     .await;
 }
 
-#[tokio::test]
-async fn the_worker_ends_with_an_error_when_there_is_no_broker() {
-    with_timeout(async {
-        let port = ClosedPort::reserve();
-        let status = example("worker", &local_url(port.address())).status().await.unwrap();
-        assert_eq!(status.code(), Some(1));
-    })
-    .await;
+/// Runs the README's worker until it fails.
+async fn run_worker(config: Config) -> Result<(), BoxError> {
+    worker::work(config.connect().await?, "/queue/jobs", core::future::pending::<()>()).await
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_worker_finishes_all_jobs_after_its_sends_have_timed_out() {
-    // The worker's first connection is its consumer. Only the producer's broker freezes.
-    let (jobs, results) = (testing::Broker::strict(), testing::Broker::strict());
-    let brokers = std::sync::Mutex::new(vec![results.clone(), jobs.clone()]);
-    let config = jobs.config().heart_beat(HeartBeat::NONE).receipt_timeout(Duration::from_secs(30));
-    let open = move |_| core::future::ready(Ok(brokers.lock().unwrap().pop().unwrap().open()));
-    tokio::spawn(worker::work(config.connector(open)));
-    sleep(Duration::from_secs(1)).await;
-    results.pause();
-    (0..100).for_each(|_| jobs.put("/queue/jobs", "job"));
-    sleep(Duration::from_mins(20)).await;
-    results.start();
-    sleep(Duration::from_secs(60)).await;
-    assert_eq!(jobs.waiting("/queue/jobs") + jobs.unacknowledged("/queue/jobs"), 0);
-    assert!(results.waiting("/queue/results") > 100, "a result that timed out is sent again");
-    assert_eq!(results.waiting("/queue/jobs.failed"), 0);
-}
-
-/// Runs again in a child process to read its stderr. The example's own process would need 30 s.
-#[tokio::test(start_paused = true)]
-async fn the_worker_prints_the_escaped_destination_at_each_timeout() {
-    const IS_CHILD: &str = "STOMP_TEST_CHILD";
-    const REPLY_TO: &str = "/queue/two\nlines";
-    if std::env::var_os(IS_CHILD).is_none() {
-        let name = "the_worker_prints_the_escaped_destination_at_each_timeout";
-        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
-        let output = child.args([name, "--exact", "--nocapture"]).env(IS_CHILD, "1").output();
-        let output = output.unwrap();
-        assert!(output.status.success(), "{output:?}");
-        let line = r#"no receipt for "/queue/two\nlines"; sending again"#;
-        assert_eq!(
-            String::from_utf8(output.stderr).unwrap().lines().collect::<Vec<_>>(),
-            [line; 3]
-        );
-        return;
+async fn the_worker_finishes_all_jobs_after_a_long_outage() {
+    for fault in [testing::Broker::stop, testing::Broker::pause] {
+        let broker = testing::Broker::new();
+        (0..100).for_each(|_| broker.put("/queue/jobs", "job"));
+        tokio::spawn(run_worker(broker.config().receipt_timeout(Duration::from_secs(30))));
+        sleep(Duration::from_millis(250)).await;
+        fault(&broker);
+        sleep(Duration::from_mins(20)).await;
+        broker.start();
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(broker.waiting("/queue/jobs") + broker.unacknowledged("/queue/jobs"), 0);
+        assert!(broker.waiting("/queue/results") >= 100);
+        assert_eq!(broker.waiting("/queue/jobs.failed"), 0);
     }
-
-    let broker = testing::Broker::strict();
-    let requester = broker.config().connect().await.unwrap();
-    let mut results = requester.subscribe(REPLY_TO).await.unwrap();
-    for _ in 0..10 {
-        requester.send("/queue/jobs").header("reply-to", REPLY_TO).await.unwrap();
-    }
-    tokio::spawn(worker::work(broker.config().receipt_timeout(Duration::from_secs(30))));
-    take(&mut results).await;
-    broker.pause();
-    sleep(Duration::from_secs(100)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_worker_moves_a_job_with_a_rejected_result_or_exits_without_losing_it() {
-    let broker = testing::Broker::strict();
-    broker.refuse("/queue/results");
-    broker.put("/queue/jobs", "first");
-    let worker = tokio::spawn(worker::work(broker.config()));
-    let client = broker.config().connect().await.unwrap();
-    assert_eq!(
-        with_timeout(async { client.request("/queue/jobs", "a").await }).await.unwrap().body(),
-        "A"
-    );
+    // Behind Spring's relay it waits for the receipt too.
+    for config in [|config| config, |config: Config| config.profile(Profile::Spring)] {
+        let broker = testing::Broker::new();
+        broker.refuse("/queue/results");
+        broker.put("/queue/jobs", "first");
+        let worker = tokio::spawn(run_worker(config(broker.config())));
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!([broker.waiting("/queue/jobs.failed"), broker.waiting("/queue/jobs")], [1, 0]);
+        let client = broker.config().connect().await.unwrap();
+        assert_eq!(client.request("/queue/jobs", "a").await.unwrap().body(), "A");
 
-    broker.refuse("/queue/jobs.failed");
-    broker.put("/queue/jobs", "second");
-    assert!(with_timeout(worker).await.unwrap().is_err());
-    sleep(Duration::from_secs(1)).await;
-    assert_eq!([broker.waiting("/queue/jobs.failed"), broker.waiting("/queue/jobs")], [1, 1]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_worker_waits_for_its_receipt_although_the_configuration_has_none() {
-    let broker = testing::Broker::strict();
-    broker.refuse("/queue/results");
-    broker.put("/queue/jobs", "job");
-    tokio::spawn(worker::work(broker.config().profile(Profile::Spring)));
-    sleep(Duration::from_secs(60)).await;
-    assert_eq!([broker.waiting("/queue/jobs.failed"), broker.waiting("/queue/jobs")], [1, 0]);
+        broker.refuse("/queue/jobs.failed");
+        broker.put("/queue/jobs", "second");
+        assert!(with_timeout(worker).await.unwrap().is_err());
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!([broker.waiting("/queue/jobs.failed"), broker.waiting("/queue/jobs")], [1, 1]);
+    }
 }
 
 fn url(server: &str) -> String {
@@ -578,28 +533,28 @@ async fn the_worker_moves_a_job_whose_result_queue_is_full_or_exits_without_losi
     for server in ["RABBITMQ", "GATEWAY"] {
         let url = url(server).replace("%2F", "full-queues");
         let client = Client::connect(&url).await.unwrap();
-        send_jobs(&client, "/queue/jobs", &["done", "moved", "kept"]).await;
-        // With this back-off, ten lost sessions take less than the 30 s of the default one.
-        let delay = Duration::from_millis(5);
-        let backoff = Backoff { first: delay, longest: delay, ..Backoff::default() };
-        let config = Config::new(url.parse().unwrap()).backoff(backoff);
-        let error = with_timeout(worker::work(config)).await.unwrap_err();
-        let Some(WorkerError::DeadLetter { job: Some(result), forward }) = error.downcast_ref()
-        else {
-            panic!("{server}: {error}");
-        };
-        for refusal in [result, forward] {
-            match (server, refusal) {
-                ("RABBITMQ", SendError::Unknown { .. })
-                | ("GATEWAY", SendError::Rejected { .. }) => {}
-                _ => panic!("{server}: {error}"),
-            }
+        send_jobs(&client, "/queue/results", &["earlier"]).await;
+        send_jobs(&client, "/queue/jobs", &["one", "two"]).await;
+        let error = with_timeout(run_worker(Config::new(url.parse().unwrap()))).await.unwrap_err();
+        match (server, error.downcast_ref::<WorkerError<BoxError>>()) {
+            (
+                "RABBITMQ",
+                Some(WorkerError::DeadLetter { forward: SendError::Unknown { .. }, .. }),
+            )
+            | (
+                "GATEWAY",
+                Some(WorkerError::DeadLetter { forward: SendError::Rejected { .. }, .. }),
+            ) => {}
+            _ => panic!("{server}: {error}"),
         }
-        for (queue, body) in [("results", "DONE"), ("jobs.failed", "moved"), ("jobs", "kept")] {
+        let mut bodies = Vec::new();
+        for queue in ["results", "jobs.failed", "jobs"] {
             let mut messages = client.subscribe(format!("/queue/{queue}")).await.unwrap();
-            assert_eq!(take(&mut messages).await.body(), body, "{server}");
+            bodies.push(take(&mut messages).await.body().clone());
             messages.unsubscribe().await.unwrap();
         }
+        bodies.sort();
+        assert_eq!(bodies, ["earlier", "one", "two"], "{server}");
         client.disconnect().await;
     }
 }

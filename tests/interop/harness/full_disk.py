@@ -1,4 +1,4 @@
-"""Checks that the worker of stomp-tokio's README waits while Artemis's disk is full."""
+"""Checks that a worker with a second client for its results waits while Artemis's disk is full."""
 
 import copy
 import socket
@@ -6,13 +6,13 @@ import time
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from harness import place, probe
-from harness.contract import run_suite, stomp_url
+from harness import probe
+from harness.contract import SUITE, run_suite, stomp_url
 from harness.ports import Ports
 from harness.process import ProcessError, ensure_servers_run, running
 from peers.artemis import artemis
 
-WORKER = place.TARGET / "debug" / "examples" / "worker"
+WORKER = (*SUITE, "full_disk::worker_with_a_second_client")
 CONNECT = b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0"
 JOBS = {b"job %d" % number for number in range(200)}
 TIMEOUT = 60
@@ -27,14 +27,15 @@ def check_full_disk(folder: Path, ports: Ports) -> None:
         for job in JOBS:
             if (answer := _send(server.prefixed, b"/queue/jobs", job)) != b"RECEIPT":
                 raise ProcessError(f"Artemis refused a job: {answer!r}")
-    url = stomp_url(server.prefixed)
+    env = {"STOMP_FULL_ARTEMIS": stomp_url(server.prefixed)}
+    log = folder / "full-disk-worker.log"
     with ExitStack() as worker:
         with artemis(folder, copy.copy(ports), max_disk_usage=0):
             _wait_for_refusal(server.prefixed)
             # If this client made dead letters of the jobs, their results would be missing below.
-            if " 1 passed" not in run_suite({"STOMP_FULL_ARTEMIS": url}, "full_disk::"):
+            if " 1 passed" not in run_suite(env, "full_disk::resending"):
                 raise ProcessError("the contract suite has no test for a full disk")
-            worker.enter_context(running([WORKER, url], folder / "full-disk-worker.log", lambda: True))
+            worker.enter_context(running(WORKER, log, lambda: "running 1 test" in log.read_text(), env))
             time.sleep(OUTAGE)
             ensure_servers_run()
         with artemis(folder, ports):

@@ -114,6 +114,7 @@ impl Machine {
         let peer = self.settings.server.identify(connected.as_frame(), facts);
         peer.adapt(&mut protocol);
         let profile = peer.profile();
+        let dead_letters = peer.dead_letter_rules();
         let has_low_delivery_limit = peer.broker().has_low_delivery_limit;
         let accepts_escaped_ids = connected.version() == Version::V1_0
             && self.settings.leniency.escaped_subscription_on_1_0 == Tolerance::Accept;
@@ -126,7 +127,7 @@ impl Machine {
         // A message can follow CONNECTED in the same read, so the routes must exist by then.
         self.restore_subscriptions(has_low_delivery_limit, now);
         self.queue_ready(now);
-        self.reporter.session_started(connected, profile, self.sessions);
+        self.reporter.session_started(connected, profile, dead_letters, self.sessions);
     }
 
     /// Completes the call that waits for this receipt, or takes a commit to its next stage.

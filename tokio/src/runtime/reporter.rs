@@ -10,9 +10,10 @@ use tokio::sync::{broadcast, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use crate::address::Address;
 use crate::error::{ConnectError, Failure};
-use crate::events::{ConnectedBody, ConnectionEvent, State, Status};
-use crate::profile::Profile;
+use crate::events::{ConnectedBody, ConnectionEvent, Server, State, Status};
+use crate::profile::{DeadLetterRules, Profile};
 
 /// The number of events buffered for a slow receiver.
 const EVENTS: usize = 64;
@@ -25,7 +26,8 @@ pub(crate) struct Reporter {
     pub(crate) events: broadcast::Sender<ConnectionEvent>,
     pub(crate) connect_reply: Option<ConnectReply>,
     /// The broker of the current attempt or session.
-    pub(crate) address: String,
+    address: String,
+    address_index: usize,
     /// Published together with `Closed`.
     pub(crate) is_disconnect_confirmed: bool,
 }
@@ -38,6 +40,7 @@ impl Reporter {
             sessions: 0,
             last_error: None,
             profile: Profile::Generic,
+            server: Server::default(),
             connected_frame: None,
             connected_body: ConnectedBody::default(),
             is_disconnect_confirmed: false,
@@ -49,14 +52,21 @@ impl Reporter {
             events,
             connect_reply,
             address: String::new(),
+            address_index: 0,
             is_disconnect_confirmed: false,
         }
+    }
+
+    pub(crate) fn attempt_started(&mut self, address_index: usize, address: &Address) {
+        self.address_index = address_index;
+        self.address = address.to_string();
     }
 
     pub(crate) fn session_started(
         &mut self,
         connected: &Connected,
         profile: Profile,
+        dead_letters: DeadLetterRules,
         sessions: u64,
     ) {
         // A compact copy does not keep the read buffer alive.
@@ -70,6 +80,7 @@ impl Reporter {
             state.since = Instant::now();
             state.sessions = sessions;
             state.profile = profile;
+            state.server = Server { address_index: self.address_index, dead_letters };
             state.connected_frame = Some(frame);
             state.connected_body = ConnectedBody(body);
         });

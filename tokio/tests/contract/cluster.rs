@@ -164,7 +164,7 @@ impl Case {
         self.resumes().await;
         let moved = |failover: &Failover| failover.connections.load(Ordering::Relaxed);
         assert!(moved(&self.sender_failover) >= 1, "{}: the sender did not fail over", self.name());
-        assert!(moved(&self.worker_failover) >= 2, "{}: the worker did not fail over", self.name());
+        assert!(moved(&self.worker_failover) >= 1, "{}: the worker did not fail over", self.name());
         self.tally.send_modify(|tally| tally.failover_pause = tally.longest_pause);
     }
 
@@ -313,7 +313,8 @@ async fn send_jobs(sender: &Client, tally: &watch::Sender<Tally>) {
 }
 
 async fn run_worker(config: Config, tally: watch::Sender<Tally>) {
-    let result = worker::work(config).await;
+    let client = config.connect().await.unwrap();
+    let result = worker::work(client, "/queue/jobs", core::future::pending::<()>()).await;
     tally.send_modify(|tally| tally.exit = Some(format!("the worker returned {result:?}")));
 }
 

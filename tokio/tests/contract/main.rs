@@ -18,6 +18,7 @@ mod server;
 mod acknowledging;
 mod adaptations;
 mod backlog;
+mod bad_jobs;
 mod conflicts;
 mod default_mode;
 mod ending;

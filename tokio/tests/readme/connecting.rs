@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use crate::{answer, example, with_timeout};
 
 /// The examples that do not wait for their broker.
-const FAIL_AT_ONCE: [&str; 3] = ["greet", "spring", "worker"];
+const FAIL_AT_ONCE: [&str; 2] = ["greet", "spring"];
 
 #[tokio::test]
 async fn every_example_reports_a_missing_broker() {

@@ -1,16 +1,12 @@
-//! Runs the README's worker that stops, and the steps of the guide's "Stopping". Each test counts
+//! Runs the README's worker until it stops, and the steps of the guide's "Stopping". Each test counts
 //! what the queue holds afterwards.
-
-#[expect(dead_code, reason = "`main` runs as a process")]
-#[path = "../../examples/stop.rs"]
-mod stop;
 
 use core::time::Duration;
 
 use stomp_tokio::testing::Broker;
 use tokio::time::{Instant, sleep};
 
-use crate::{take, with_timeout};
+use crate::{take, with_timeout, worker};
 
 const QUEUE: &str = "/queue/jobs";
 /// How many jobs the program runs at a time.
@@ -24,7 +20,7 @@ async fn jobs_left_after(stop: impl AsyncFnOnce(&Broker)) -> usize {
     (0..100).for_each(|_| broker.put(QUEUE, "job"));
     let client = broker.config().connect().await.unwrap();
     let (signal, signalled) = tokio::sync::oneshot::channel();
-    let (result, ()) = tokio::join!(with_timeout(stop::work(client, QUEUE, signalled)), async {
+    let (result, ()) = tokio::join!(with_timeout(worker::work(client, QUEUE, signalled)), async {
         stop(&broker).await;
         signal.send(()).unwrap();
     });
@@ -71,14 +67,14 @@ async fn a_stopped_loop_returns_its_buffered_jobs_unless_it_drains() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_does_not_delay_the_stop() {
+async fn an_outage_delays_the_stop_only_until_the_timeout() {
     let start = Instant::now();
     let left = jobs_left_after(async |broker| {
         sleep(DURING_THIRD_ROUND).await;
         broker.stop();
     });
     assert_eq!(left.await, 100 - 2 * CONCURRENCY);
-    assert!(start.elapsed() < Duration::from_millis(400), "{:?}", start.elapsed());
+    assert_eq!(start.elapsed().as_secs(), 30);
 }
 
 #[tokio::test(start_paused = true)]
@@ -97,7 +93,7 @@ async fn an_idle_worker_stops_after_it_has_reconnected() {
 async fn the_worker_fails_if_its_subscription_ends() {
     let broker = Broker::strict();
     let client = broker.config().connect().await.unwrap();
-    let work = with_timeout(stop::work(client.clone(), QUEUE, core::future::pending::<()>()));
+    let work = with_timeout(worker::work(client.clone(), QUEUE, core::future::pending::<()>()));
     let (result, ()) = tokio::join!(work, async {
         sleep(DURING_THIRD_ROUND).await;
         client.disconnect().await;
@@ -105,7 +101,7 @@ async fn the_worker_fails_if_its_subscription_ends() {
     assert_eq!(result.unwrap_err().to_string(), "subscription ended: client is closed");
 }
 
-/// Runs the program as a process, and sends it the signal of Ctrl-C.
+/// Runs the program as a process, and sends it SIGTERM or the signal of Ctrl-C.
 #[cfg(unix)]
 mod on_a_signal {
     use std::process::Stdio;
@@ -147,6 +143,7 @@ mod on_a_signal {
     async fn assert_each_job_is_finished_or_left(url: &str, queue_type: Option<&str>) {
         let client = Client::connect(url).await.unwrap();
         let mut queue = format!("/queue/stop-{}", fastrand::u64(..));
+        let results = format!("{queue}-results");
         if let Some(kind) = queue_type {
             let declare = client.subscribe(&queue).header("x-queue-type", kind);
             declare.await.unwrap().unsubscribe().await.unwrap();
@@ -154,15 +151,19 @@ mod on_a_signal {
         }
         let mut receipts = Vec::new();
         for job in 0..JOBS {
-            receipts.push(client.send(&queue).body(job.to_string()).start().await);
+            let send = client.send(&queue).header("reply-to", &results).body(job.to_string());
+            receipts.push(send.start().await);
         }
         with_timeout(futures_util::future::try_join_all(receipts)).await.unwrap();
 
         let mut finished = Vec::new();
         for _ in 0..RUNS / WORKERS {
-            let runs = (0..WORKERS).map(|_| run_and_interrupt(url, &queue));
+            let signals = ["INT", "TERM"].into_iter().cycle().take(WORKERS);
+            let runs = signals.map(|signal| run_and_interrupt(url, &queue, signal));
             finished.extend(with_timeout(join_all(runs)).await.concat());
         }
+        let results = with_timeout(consume(&client, &results, finished.len())).await;
+        assert_eq!(results.len(), finished.len(), "{url} {queue_type:?}");
         let left = with_timeout(consume(&client, &queue, JOBS - finished.len())).await;
         let left: Vec<usize> =
             left.iter().map(|job| String::from_utf8_lossy(job.body()).parse().unwrap()).collect();
@@ -173,8 +174,8 @@ mod on_a_signal {
     }
 
     /// Interrupts the program after its third job, and returns all jobs that it has finished.
-    async fn run_and_interrupt(url: &str, queue: &str) -> Vec<usize> {
-        let mut command = example("stop", url);
+    async fn run_and_interrupt(url: &str, queue: &str, signal: &str) -> Vec<usize> {
+        let mut command = example("worker", url);
         command.arg(queue).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut worker = command.spawn().unwrap();
         let mut lines = BufReader::new(worker.stdout.take().unwrap()).lines();
@@ -182,7 +183,7 @@ mod on_a_signal {
         while let Some(line) = lines.next_line().await.unwrap() {
             finished.push(line.parse().unwrap());
             if finished.len() == 3 {
-                let kill = format!("kill -INT {}", worker.id().unwrap());
+                let kill = format!("kill -{signal} {}", worker.id().unwrap());
                 assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
             }
         }

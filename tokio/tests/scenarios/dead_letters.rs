@@ -7,11 +7,9 @@ use tokio::time::sleep;
 use crate::acknowledgements::confirm_all;
 use crate::default_mode::QUEUE;
 use crate::peer::{
-    ARTEMIS, Connection, Peer, RABBITMQ, config, header, secs, start_as, within_a_second,
+    ACTIVEMQ, ARTEMIS, Connection, Peer, config, header, secs, start_as, within_a_second,
 };
-use crate::worker::{FAILURE, Jobs};
-
-const FAILED: &str = "/queue/failed";
+use crate::worker::{FAILED, FAILURE, Jobs};
 
 type Run = JoinHandle<Result<(), WorkerError<String>>>;
 
@@ -23,7 +21,7 @@ async fn fail_one(config: Config, server: &str, error: &str) -> (Run, Peer, Conn
         client.subscribe(QUEUE).worker().dead_letter(FAILED).run(async |_| Err(error.clone())).await
     });
     connection.confirm().await;
-    connection.deliver_with("1", "a", "error:earlier\ncustomer:7\n").await;
+    connection.deliver_with("1", "a", "error:earlier\nerror-source:earlier\ncustomer:7\n").await;
     (run, peer, connection)
 }
 
@@ -41,10 +39,10 @@ async fn job_is_forwarded_after_its_last_attempt_and_the_worker_goes_on() {
 async fn ack_waits_for_the_receipt_wherever_one_can_come() {
     let spring = || config().profile(Profile::Spring);
     for (config, server, has_receipt) in [
-        (config(), RABBITMQ, true),
-        (config().receipts(false), RABBITMQ, true),
-        (spring(), RABBITMQ, true),
-        (spring().receipts(false), RABBITMQ, true),
+        (config(), ACTIVEMQ, true),
+        (config().receipts(false), ACTIVEMQ, true),
+        (spring(), ACTIVEMQ, true),
+        (spring().receipts(false), ACTIVEMQ, true),
         (spring(), "", false),
     ] {
         let (run, _peer, mut connection) = fail_one(config, server, FAILURE).await;
@@ -61,7 +59,7 @@ async fn ack_waits_for_the_receipt_wherever_one_can_come() {
 
 #[tokio::test(start_paused = true)]
 async fn copy_is_anycast_wherever_the_server_may_be_artemis() {
-    for (server, count) in [("", 1), (ARTEMIS, 1), (RABBITMQ, 0)] {
+    for (server, count) in [("", 1), (ARTEMIS, 1), (ACTIVEMQ, 0)] {
         let (_run, _peer, mut connection) = fail_one(config(), server, FAILURE).await;
         let copy = connection.frame().await;
         assert_eq!(copy.matches("\ndestination-type:ANYCAST\n").count(), count, "{copy}");
@@ -75,9 +73,10 @@ async fn copy_keeps_the_headers_and_gets_the_error_on_one_short_line() {
         (" one\ntwo\0three\\four\r\n", "one two three/four"),
         (&"é".repeat(501), &"é".repeat(500)),
     ] {
-        let (_run, _peer, mut connection) = fail_one(config(), RABBITMQ, error).await;
+        let (_run, _peer, mut connection) = fail_one(config(), ACTIVEMQ, error).await;
         let copy = connection.frame().await;
         assert_eq!([header(&copy, "error"), header(&copy, "customer")], [expected, "7"].map(Some));
+        assert_eq!(header(&copy, "error-source"), Some(QUEUE));
         assert!(!copy.contains("earlier"), "{copy}");
     }
 }
@@ -109,12 +108,13 @@ async fn rejected_forward_stops_the_worker_with_both_errors_and_keeps_the_job() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn forward_survives_one_lost_session_but_not_two() {
+async fn job_that_may_not_come_again_is_forwarded_after_one_lost_session_but_not_two() {
     for is_cut_twice in [false, true] {
-        let (run, mut peer, mut connection) = fail_one(config(), RABBITMQ, FAILURE).await;
+        // An unidentified server may store nothing.
+        let (run, mut peer, mut connection) = fail_one(config(), "", FAILURE).await;
         assert!(connection.frame().await.starts_with("SEND"));
         drop(connection);
-        let mut connection = peer.accept_as(RABBITMQ).await;
+        let mut connection = peer.accept().await;
         assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
         if is_cut_twice {
             assert!(connection.frame().await.starts_with("SEND"));
@@ -130,24 +130,41 @@ async fn forward_survives_one_lost_session_but_not_two() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn forward_waits_for_the_end_of_an_outage_unless_the_worker_stops() {
-    // After the outage, the job is delivered and forwarded a second time.
-    for (seconds, left, failed) in [(4000, 0, 2), (60, 1, 0)] {
-        let jobs = Jobs::new(&["bad 2"]).await;
+async fn job_whose_dead_letter_ends_six_sessions_stops_the_worker() {
+    let (run, mut peer, mut connection) = fail_one(config(), ACTIVEMQ, FAILURE).await;
+    for _ in 1..6 {
+        assert!(connection.frame().await.starts_with("SEND"));
+        drop(connection);
+        connection = peer.accept_as(ACTIVEMQ).await;
+        assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
+        // The old copy is not forwarded again.
+        assert_eq!(connection.frame().await, "");
+        connection.deliver_with("1", "a", "redelivered:true\n").await;
+    }
+    assert!(connection.frame().await.starts_with("SEND"));
+    drop(connection);
+    let error = within_a_second(run).await.unwrap().unwrap_err();
+    assert!(matches!(error, WorkerError::DeadLetter { forward: SendError::Unknown { .. }, .. }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_letter_of_a_topic_waits_for_the_end_of_an_outage_unless_the_worker_stops() {
+    for (seconds, failed) in [(4000, 1), (60, 0)] {
+        let jobs = Jobs::new(&[]).await;
         let run = async {
-            jobs.run(jobs.worker(seconds).dead_letter(FAILED)).await.unwrap();
+            let worker = jobs.client.subscribe("/topic/a").worker().until(sleep(secs(seconds)));
+            jobs.run(worker.dead_letter(FAILED)).await.unwrap();
             assert_eq!(jobs.start.elapsed(), secs(seconds));
         };
         tokio::join!(run, async {
+            sleep(secs(1)).await;
+            jobs.broker.put("/topic/a", "bad 2");
             sleep(secs(1)).await;
             jobs.broker.stop();
             sleep(secs(3600)).await;
             jobs.broker.start();
         });
-        assert_eq!(
-            (jobs.left_in(QUEUE).await.len(), jobs.left_in(FAILED).await.len()),
-            (left, failed)
-        );
+        assert_eq!(jobs.left_in(FAILED).await.len(), failed);
     }
 }
 

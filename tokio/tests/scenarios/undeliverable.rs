@@ -3,13 +3,9 @@
 //! The client counts the sessions that are lost while such a message, the suspect, is pending. From
 //! five, it reports a timeout as `Unknown`, so that the sender stops repeating the message.
 
-#[expect(dead_code, reason = "`main` runs as a process")]
-#[path = "../../examples/worker.rs"]
-mod worker;
-
 use core::time::Duration;
 
-use stomp_tokio::{Backoff, Client, Config, Error, Resend, SendError};
+use stomp_tokio::{Backoff, Client, Config, Error, Message, Resend, SendError};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::peer::{Connection, Peer, config, run_until_idle, secs, start};
@@ -20,7 +16,24 @@ const UNKNOWN: Result<(), SendError> = Err(SendError::Unknown { received: false 
 const TIMED_OUT: Result<(), SendError> = Err(SendError::TimedOut);
 const SHUTDOWN: &str = "ERROR\nmessage:broker is shutting down\n\n\0";
 
-/// Gives the README's worker jobs whose replies are undeliverable, and then a normal one. Checks that
+/// Runs a worker that answers its jobs through a second client, and repeats an answer that times out.
+async fn work(config: Config) {
+    let consumer = config.clone().connect().await.unwrap();
+    let producer = config.resend(Resend::AtLeastOnce).connect().await.unwrap();
+    let answer = async |job: &Message| {
+        let destination = job.header("reply-to").unwrap_or("/queue/results".into());
+        loop {
+            let result = producer.send(&*destination).body(job.body().to_ascii_uppercase()).await;
+            if result != TIMED_OUT {
+                return result;
+            }
+        }
+    };
+    let worker = consumer.subscribe("/queue/jobs").worker().dead_letter("/queue/jobs.failed");
+    worker.run(answer).await.unwrap();
+}
+
+/// Gives that worker jobs whose replies are undeliverable, and then a normal one. Checks that
 /// it moves the first to the queue for failures within `limit`, and answers the normal one.
 ///
 /// The worker's publishing client gets no receipt in between, so its back-off then stays at the
@@ -38,7 +51,7 @@ async fn assert_worker_skips(jobs: usize, limit: Duration, configure: impl Fn(Co
         }
         requester.send("/queue/jobs").body("last").await.unwrap();
 
-        let worker = tokio::spawn(worker::work(configure(relay.config())));
+        let worker = tokio::spawn(work(configure(relay.config())));
         for job in 0..jobs {
             let limit = if job == 0 { limit } else { limit.max(secs(210)) };
             let moved = timeout(limit, failed.next()).await;
@@ -78,7 +91,7 @@ async fn worker_skips_undeliverable_replies_with_a_dead_address() {
 async fn worker_delivers_its_result_after_a_few_cuts_and_a_long_outage() {
     for cuts in 1..=3 {
         let relay = Relay::new(ROUND_TRIP);
-        let worker = tokio::spawn(worker::work(relay.config()));
+        let worker = tokio::spawn(work(relay.config()));
         sleep(secs(1)).await;
         relay.cut_after(&vec![0; cuts]);
         relay.broker.put("/queue/jobs", "job");

@@ -1,11 +1,12 @@
 //! A worker consumes a job only if its handler succeeds, and stops without losing one.
 
 use core::future::ready;
+use core::panic::AssertUnwindSafe;
 use core::pin::pin;
 use core::time::Duration;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{
     AckMode, Backoff, Client, EndReason, Error, Message, Profile, Subscribe, Worker, WorkerError,
@@ -21,6 +22,7 @@ use crate::peer::{
 };
 
 pub(crate) const FAILURE: &str = "no such customer";
+pub(crate) const FAILED: &str = "/queue/failed";
 
 /// A queue of jobs such as `ok 10`, which name their outcome and their duration in seconds.
 pub(crate) struct Jobs {
@@ -54,11 +56,17 @@ impl Jobs {
         timeout(secs(10_000), worker.run(async |job| self.handle(job).await)).await.unwrap()
     }
 
-    async fn handle(&self, job: &Message) -> Result<(), &'static str> {
+    /// Checks that the worker resumes the handler's own panic.
+    async fn run_into_panic(&self, worker: Worker<'_, Sleep>) {
+        let panic = AssertUnwindSafe(self.run(worker)).catch_unwind().await.unwrap_err();
+        assert_eq!(panic.downcast_ref(), Some(&"a column\nis missing"));
+    }
+
+    pub(crate) async fn handle(&self, job: &Message) -> Result<(), &'static str> {
         self.calls.lock().unwrap().push(self.start.elapsed());
         let (outcome, seconds) = core::str::from_utf8(job.body()).unwrap().split_once(' ').unwrap();
         sleep(secs(seconds.parse().unwrap())).await;
-        assert_ne!(outcome, "panic");
+        assert!(outcome != "panic", "a column\nis missing");
         let is_ok = outcome == "ok" || (outcome == "flaky" && self.starts().len() >= 3);
         if is_ok { Ok(()) } else { Err(FAILURE) }
     }
@@ -205,21 +213,118 @@ async fn run_returns_only_when_its_acks_are_written() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn panic_or_a_dropped_future_consumes_only_the_finished_jobs() {
-    for (second, panics) in [("panic 2", true), ("ok 4", false)] {
-        let jobs = Arc::new(Jobs::new(&["ok 9", second, "ok 1"]).await);
-        let shared = Arc::clone(&jobs);
-        let run = tokio::spawn(async move { shared.run(shared.worker(60).concurrency(3)).await });
-        sleep(secs(3)).await;
-        run.abort();
-        assert_eq!(run.await.unwrap_err().is_panic(), panics);
-        run_until_idle().await;
-        assert_eq!(jobs.broker.consumers(QUEUE), 0);
-        // A panic drops its own job first, which counts as forgetting it.
-        assert!(error_count() <= usize::from(panics));
-        let mut expected = ["ok 9", second];
-        expected.sort_unstable();
-        assert_eq!(jobs.left_in(QUEUE).await, expected);
+async fn dropped_future_consumes_only_the_finished_jobs() {
+    let jobs = Jobs::new(&["ok 9", "ok 4", "ok 1"]).await;
+    timeout(secs(3), jobs.run(jobs.worker(60).concurrency(3))).await.unwrap_err();
+    run_until_idle().await;
+    assert_eq!(jobs.broker.consumers(QUEUE), 0);
+    assert_eq!(jobs.left_in(QUEUE).await, ["ok 4", "ok 9"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn panic_is_not_retried_and_goes_on_after_the_running_jobs() {
+    for (dead_letter, left, failed) in
+        [(None, &["ok 1", "panic 2"][..], &[][..]), (Some(FAILED), &["ok 1"], &["panic 2"])]
+    {
+        let jobs = Jobs::new(&["ok 9", "panic 2", "ok 1"]).await;
+        let worker = jobs.worker(60).concurrency(2).attempts(5);
+        jobs.run_into_panic(dead_letter.into_iter().fold(worker, Worker::dead_letter)).await;
+        assert_eq!((jobs.starts(), jobs.start.elapsed()), (vec![0, 0], secs(9)));
+        for letter in jobs.broker.received() {
+            let error = letter.header("error").unwrap();
+            assert_eq!(error, "the handler panicked: a column is missing");
+        }
+        assert_eq!(jobs.left_in(QUEUE).await, left);
+        assert_eq!(jobs.left_in(FAILED).await, failed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn panic_is_not_hidden_by_an_error_a_refused_dead_letter_or_an_outage() {
+    let jobs = Jobs::new(&["bad 1", "panic 2"]).await;
+    jobs.run_into_panic(jobs.worker(60).concurrency(2)).await;
+    assert_eq!(jobs.left_in(QUEUE).await, ["bad 1", "panic 2"]);
+
+    let jobs = Jobs::new(&["panic 2"]).await;
+    jobs.broker.refuse(FAILED);
+    jobs.run_into_panic(jobs.worker(60).dead_letter(FAILED)).await;
+    assert!(warnings().contains("cannot forward a failed job"));
+    assert_eq!(jobs.left_in(QUEUE).await, ["panic 2"]);
+
+    let jobs = Jobs::new(&["panic 2"]).await;
+    tokio::join!(jobs.run_into_panic(jobs.worker(60).dead_letter(FAILED)), async {
+        sleep(secs(1)).await;
+        jobs.broker.cut();
+    });
+    assert_eq!((jobs.left_in(QUEUE).await.len(), jobs.left_in(FAILED).await.len()), (1, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn timeout_limits_each_attempt_and_counts_as_its_failure() {
+    let jobs = Jobs::new(&["ok 9", "ok 11"]).await;
+    let error = jobs.run(jobs.worker(60).timeout(secs(10)).attempts(2)).await.unwrap_err();
+    assert!(matches!(error, WorkerError::TimedOut), "{error:?}");
+    assert_eq!(error.to_string(), "job failed: the handler timed out");
+    assert_eq!((jobs.starts(), jobs.start.elapsed().as_secs()), (vec![0, 9, 19], 29));
+    assert_eq!(jobs.left_in(QUEUE).await, ["ok 11"]);
+
+    let jobs = Jobs::new(&["ok 11", "ok 9"]).await;
+    jobs.run(jobs.worker(60).timeout(secs(10)).attempts(2).dead_letter(FAILED)).await.unwrap();
+    assert_eq!(jobs.broker.received()[0].header("error").unwrap(), "the handler timed out");
+    assert_eq!(jobs.left_in(QUEUE).await, [""; 0]);
+    assert_eq!(jobs.left_in(FAILED).await, ["ok 11"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn job_that_runs_for_five_minutes_is_logged_once() {
+    // The second job starts late, and the worker is stopping by the time that it becomes slow.
+    for (bodies, attempts, count) in [
+        (["ok 299", "ok 299"], 1, 0),
+        (["ok 99", "ok 306"], 1, 1),
+        (["ok 1", "ok 3600"], 1, 1),
+        (["bad 400", "ok 1"], 3, 1),
+    ] {
+        let jobs = Jobs::new(&bodies).await;
+        jobs.run(jobs.worker(300).attempts(attempts)).await.unwrap();
+        let log = warnings();
+        assert_eq!(log.matches("running for five minutes").count(), count, "{bodies:?}: {log}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_if_ends_a_job_at_a_permanent_error_but_not_at_a_timeout() {
+    for (body, permanent, calls) in [("bad 0", FAILURE, 1), ("bad 0", "", 3), ("ok 9", FAILURE, 3)]
+    {
+        for dead_letter in [None, Some(FAILED)] {
+            let jobs = Jobs::new(&[body]).await;
+            // A worker with a predicate can still be spawned.
+            let run = tokio::spawn(async move {
+                let worker = jobs.worker(60).attempts(3).timeout(secs(5));
+                let worker = dead_letter.into_iter().fold(worker, Worker::dead_letter);
+                let worker = worker.retry_if(|error| *error != permanent);
+                (worker.run(async |job| jobs.handle(job).await).await, jobs)
+            });
+            let (result, jobs) = run.await.unwrap();
+            assert_eq!((jobs.starts().len(), result.is_ok()), (calls, dead_letter.is_some()));
+            assert_eq!(jobs.left_in(dead_letter.unwrap_or(QUEUE)).await, [body]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failure_is_logged_with_the_source_and_the_message_id() {
+    let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+    warnings();
+    let run = client.subscribe("/amq/queue/orders").worker().run(async |_| Err(FAILURE));
+    let (result, ()) = tokio::join!(run, async {
+        connection.confirm().await;
+        connection.deliver("1", "m17").await;
+        confirm_all(&mut connection).await;
+    });
+    result.unwrap_err();
+    let log = warnings();
+    for text in ["job failed", r#"source="/amq/queue/orders""#, r#"message_id="m17""#, FAILURE] {
+        assert!(log.contains(text), "{text}: {log}");
     }
 }
 

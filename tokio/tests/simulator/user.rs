@@ -1,8 +1,10 @@
 //! A task that uses the client at random, cancels calls, and records their results.
 
-use core::future::IntoFuture;
+use core::future::{IntoFuture, pending};
+use core::panic::AssertUnwindSafe;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::resume_unwind;
 use std::sync::Mutex;
 
 use fastrand::Rng;
@@ -17,6 +19,8 @@ use crate::{ECHO, FAILED, QUEUES, RECEIPT_TIMEOUT, REFUSED, Violations};
 
 /// Longer than the total delay of a healthy network, and shorter than any timer of the client.
 const NETWORK_DELAY: Duration = Duration::from_secs(4);
+/// Longer than any job that does not hang.
+const JOB_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct User {
     name: usize,
@@ -38,6 +42,16 @@ enum Mode {
     Cumulative,
     OnTake,
     Default,
+}
+
+/// What the handler of one worker has done.
+#[derive(Default)]
+struct JobLog {
+    /// The message ids of the deliveries.
+    started: BTreeSet<String>,
+    /// The bodies for which it has returned `Ok`.
+    finished: Vec<String>,
+    has_panicked: bool,
 }
 
 /// What the results of a user's calls claim about the broker.
@@ -225,7 +239,8 @@ impl User {
         }
     }
 
-    /// Runs a worker whose jobs take up to a second and can fail, until it stops or is dropped.
+    /// Runs a worker whose jobs take up to a second, until it stops or is dropped. They can fail, panic,
+    /// hang, and end their session.
     async fn run_worker(&mut self, client: &Client) {
         let time = Duration::from_millis(self.rng.u64(..10_000));
         let mut worker = client
@@ -237,26 +252,53 @@ impl User {
         if self.rng.bool() {
             worker = worker.dead_letter(FAILED);
         }
-        let (rng, finished) = (Mutex::new(self.rng.fork()), Mutex::new(Vec::new()));
+        let has_timeout = self.rng.bool();
+        if has_timeout {
+            worker = worker.timeout(JOB_TIMEOUT);
+        }
+        let (rng, log) = (Mutex::new(self.rng.fork()), Mutex::new(JobLog::default()));
+        let (violations, is_healthy) = (&self.violations, self.is_healthy);
         let run = worker.run(async |job| {
+            let id = job.header("message-id").unwrap().into_owned();
+            let is_retry = !log.lock().unwrap().started.insert(id);
+            let rule = "a job of a lost session is not retried";
+            violations.check(!is_retry || !job.is_stale(), rule, job);
+
             let millis = rng.lock().unwrap().u64(..1000);
             sleep(Duration::from_millis(millis)).await;
-            if millis % 5 == 0 {
-                return Err("failed");
+            match millis % 40 {
+                0..8 => return Err("failed"),
+                8 => {
+                    log.lock().unwrap().has_panicked = true;
+                    // Unlike `panic!`, this prints nothing.
+                    resume_unwind(Box::new(()));
+                }
+                9..12 if has_timeout => pending().await,
+                12 | 13 if has_timeout && !is_healthy => {
+                    return client.send(REFUSED).await.map_err(|_| "refused");
+                }
+                _ => {}
             }
-            finished.lock().unwrap().push(text(job.body()));
+            log.lock().unwrap().finished.push(text(job.body()));
             Ok(())
         });
         // A stop can wait for a job, two forwards, an ACK and UNSUBSCRIBE, and then flushes.
         let wait = if self.is_healthy { NETWORK_DELAY } else { RECEIPT_TIMEOUT };
         let is_dropped = self.rng.u8(..4) == 0;
-        let result = timeout(if is_dropped { time / 2 } else { time + 6 * wait }, run).await;
+        let limit = if is_dropped { time / 2 } else { time + 6 * wait };
+        let result = timeout(limit, AssertUnwindSafe(run).catch_unwind()).await;
         self.violations.check(is_dropped || result.is_ok(), "a worker stops in time", self.name);
 
-        let finished = finished.into_inner().unwrap();
+        let JobLog { finished, has_panicked, .. } = log.into_inner().unwrap();
         self.reports.acknowledged.extend(finished.iter().cloned());
-        if let (Ok(result), true) = (result, self.is_healthy) {
-            let is_expected = matches!(result, Ok(()) | Err(WorkerError::Job(_)));
+        let Ok(result) = result else { return };
+        let rule = "a worker panics if and only if its handler does";
+        self.violations.check(result.is_err() == has_panicked, rule, has_panicked);
+        if self.is_healthy {
+            let is_expected = matches!(
+                result,
+                Ok(Ok(()) | Err(WorkerError::Job(_) | WorkerError::TimedOut)) | Err(_)
+            );
             self.violations.check(is_expected, "no call fails on a healthy connection", result);
             self.reports.consumed.extend(finished);
         }

@@ -63,7 +63,8 @@ public class Application implements WebSocketMessageBrokerConfigurer {
         if (relay == null) {
             registry.enableSimpleBroker("/queue/", "/topic/", "/news/");
         } else {
-            registry.enableStompBrokerRelay("/queue/", "/topic/").setRelayPort(relay).setVirtualHost("/");
+            registry.enableStompBrokerRelay("/queue/", "/topic/", "/amq/queue/")
+                .setRelayPort(relay).setVirtualHost("/");
         }
     }
 
