@@ -305,3 +305,17 @@ async fn send_fails_on_rabbitmq_after_unsubscribe_has_forced_out_the_acks() {
     let outcome = tokio::join!(transaction.commit(), confirm_all(&mut connection));
     assert_eq!(outcome, (Err(Error::Stale), "ABORT".into()));
 }
+
+/// On RabbitMQ the client writes a frame for each message that a cumulative ACK covers.
+#[tokio::test(start_paused = true)]
+async fn cumulative_ack_covers_what_an_aborted_transaction_had_reserved() {
+    let (client, _peer, mut connection) = start_as(config(), RABBITMQ).await;
+    let (_jobs, [_, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+    let aborted = client.begin().await.unwrap();
+    aborted.ack(&b).await.unwrap();
+    drop(aborted);
+    let transaction = client.begin().await.unwrap();
+    transaction.ack(&c).await.unwrap();
+    let (result, frames) = tokio::join!(transaction.commit(), confirm_all(&mut connection));
+    assert_eq!((result, &*frames), (Ok(()), "BEGIN ABORT BEGIN ACK:a ACK:b ACK:c COMMIT"));
+}
