@@ -18,7 +18,7 @@ use stomp_tokio::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peer::{Peer, config, header, run_until_idle, secs, start, within_a_second};
+use crate::peer::{Peer, RABBITMQ, config, header, run_until_idle, secs, start, within_a_second};
 
 #[tokio::test(start_paused = true)]
 async fn each_address_is_tried_and_max_attempts_counts_the_attempts() {
@@ -59,7 +59,7 @@ async fn recommended_enables_waiting_heart_beats_and_a_call_timeout() {
     let (client, connection) = tokio::join!(config.clone().connect(), async {
         drop(peer.stream().await);
         peer.answer("ERROR\nmessage:broker is shutting down\n\n\0").await;
-        peer.accept().await
+        peer.accept_as(RABBITMQ).await
     });
     assert_eq!(header(&connection.connect, "heart-beat"), Some("10000,10000"));
     let (client, start) = (client.unwrap(), Instant::now());
@@ -334,4 +334,20 @@ async fn giving_up_is_reported_and_fails_waiting_calls() {
     }
     assert!(matches!(within_a_second(events.recv()).await, Ok(ConnectionEvent::Closed)));
     assert!(within_a_second(client.begin()).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_goes_on_after_a_cut_inside_connected_but_not_after_an_invalid_one() {
+    let connected = "CONNECTED\nversion:1.2\n\n\0";
+    for len in 0..connected.len() {
+        let (config, mut peer) = Peer::attach(config().wait_for_broker(true));
+        let (client, _connection) = tokio::join!(config.connect(), async {
+            peer.answer(&connected[..len]).await;
+            peer.accept().await
+        });
+        assert!(client.is_ok(), "{len} bytes: {client:?}");
+    }
+    let (config, mut peer) = Peer::attach(config().wait_for_broker(true));
+    let (client, _) = tokio::join!(config.connect(), peer.answer("CONNECTED\nversion:9\n\n\0"));
+    assert!(matches!(client, Err(ConnectError::Refused(_))), "{client:?}");
 }
