@@ -184,8 +184,16 @@ impl Machine {
         // An ended subscription may be needed to stay within `max_subscriptions`.
         self.unsubscribe_ended();
         loop {
+            if self.ledger.awaits_slot() && !self.lacks_transaction_slot() {
+                self.ledger.offer_slot();
+            }
             let Some(call) = self.ledger.ready().next() else { break };
             let key = call.key;
+            // It must not hold back the later calls, because one of them frees its slot.
+            if matches!(call.operation, Operation::Begin { .. }) && self.lacks_transaction_slot() {
+                self.ledger.await_slot(key);
+                continue;
+            }
             let is_resubscribe = call.is_resubscribe();
             match self.try_queue(None, now) {
                 Attempt::Blocked => break,
@@ -205,6 +213,10 @@ impl Machine {
             }
         }
         self.unsubscribe_ended();
+    }
+
+    fn lacks_transaction_slot(&self) -> bool {
+        self.connection.session().is_some_and(|session| session.free_transaction_slots() == 0)
     }
 
     /// Tries to queue the frame of a `new` call, or else of the first ready one.
@@ -237,9 +249,13 @@ impl Machine {
             {
                 return Attempt::Blocked;
             }
+            Operation::Begin { .. } if session.free_transaction_slots() == 0 => {
+                return Attempt::Blocked;
+            }
             Operation::SettleInTransaction { settlement, .. } => {
                 let is_kept = session.peer.broker().keeps_transacted_messages
-                    && settlement.ticket.scope.coverage == Coverage::Individual;
+                    && settlement.ticket.scope.coverage == Coverage::Individual
+                    && !settlement.ticket.is_required();
                 if is_kept && !self.has_warned_of_kept_messages {
                     self.has_warned_of_kept_messages = true;
                     warn!("{KEPT_MESSAGES_WARNING}");

@@ -88,7 +88,7 @@ impl Plan {
 
         let source = peer.source(&options.destination, &headers);
         let one_by_one = mode_for_single_acks(options, peer, version);
-        let jobs = options.concurrency.unwrap_or(1);
+        let jobs = options.concurrency.unwrap_or(1).min(peer.broker().max_prefetch);
         let (ack_mode, default_prefetch) = match (options.acking, source) {
             (Acking::Chosen(mode), _) => (mode, None),
             (Acking::OnTake, _) => (one_by_one, Some(ON_TAKE_PREFETCH)),

@@ -7,6 +7,7 @@ use stomp_tokio::{AckMode, Client, EndReason, Error, Message, Transaction};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::acknowledgements::{confirm_all, three_jobs};
+use crate::logs::warnings;
 use crate::peer::{
     ACTIVEMQ, ARTEMIS, Connection, RABBITMQ, assert_pending, config, header, secs, start_as,
     within_a_second,
@@ -277,4 +278,45 @@ async fn reader_that_waits_for_a_window_full_of_held_acks_gets_the_cause() {
         assert_eq!(result, Ok(()));
         assert!(frames.starts_with("BEGIN COMMIT ACK:a ACK:b"), "{frames}");
     }
+}
+
+/// ActiveMQ never frees a message that a transaction has acknowledged in `client-individual` mode.
+#[tokio::test(start_paused = true)]
+async fn only_the_default_modes_ack_follows_the_commit_on_activemq() {
+    warnings();
+    for is_default_first in [false, true] {
+        let (client, _peer, mut connection) = start_as(config(), ACTIVEMQ).await;
+        let (_batch, [chosen, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
+        let mut jobs = connection.confirm_subscribe(client.subscribe("/queue/a")).await;
+        connection.deliver("2", "job").await;
+        let job = jobs.recv().await.unwrap();
+        let acks = if is_default_first { [&job, &chosen] } else { [&chosen, &job] };
+        let (transaction, send) = begin_with_result(&client, &mut connection, &acks).await;
+        assert_eq!(connection.frame().await, "ACK\nid:a\ntransaction:1\n\n");
+        // UNSUBSCRIBE waits, because ActiveMQ would ignore the ACK after it.
+        within_a_second(jobs.unsubscribe()).await.unwrap();
+
+        let mut commit = pin!(transaction.commit());
+        assert_pending(&mut commit).await;
+        answer(&mut connection, &send, "RECEIPT").await;
+        let frame = connection.frame().await;
+        assert!(frame.starts_with("COMMIT") && connection.frame().await.is_empty());
+        answer(&mut connection, &frame, "RECEIPT").await;
+        assert_pending(&mut commit).await;
+        assert!(connection.confirm().await.starts_with("ACK\nid:job\nreceipt:"));
+        assert_eq!(within_a_second(commit).await, Ok(()));
+        assert_eq!(confirm_all(&mut connection).await, "UNSUBSCRIBE:2");
+        assert_eq!(warnings(), "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn default_modes_ack_follows_commit_at_once_on_activemq_without_receipts() {
+    let (client, _peer, mut connection) = start_as(config().receipts(false), ACTIVEMQ).await;
+    let mut jobs = client.subscribe("/queue/a").await.unwrap();
+    connection.deliver("1", "job").await;
+    let transaction = client.begin().await.unwrap();
+    transaction.ack(&jobs.recv().await.unwrap()).await.unwrap();
+    within_a_second(transaction.commit()).await.unwrap();
+    assert_eq!(confirm_all(&mut connection).await, "SUBSCRIBE:1 BEGIN COMMIT ACK:job");
 }

@@ -6,7 +6,10 @@ use stomp_tokio::{AckMode, CloseReason, EndReason, Error, Failure, Resend, SendE
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep};
 
-use crate::peer::{assert_pending, config, header, run_until_idle, secs, start, within_a_second};
+use crate::peer::{
+    RABBITMQ, assert_pending, config, header, run_until_idle, secs, start, start_as,
+    within_a_second,
+};
 
 fn runtime() -> Runtime {
     Builder::new_current_thread().enable_time().start_paused(true).build().unwrap()
@@ -198,7 +201,7 @@ async fn disconnect_without_a_session_is_not_confirmed() {
 async fn the_client_reconnects_when_missing_receipts_reach_their_limit() {
     let limits = Limits { max_pending_receipts: 3, ..Limits::CLIENT };
     let (client, mut peer, _connection) =
-        start(config().limits(limits).receipt_timeout(secs(1))).await;
+        start_as(config().limits(limits).receipt_timeout(secs(1)), RABBITMQ).await;
     for _ in 0..3 {
         assert_eq!(client.send("/a").await, Err(SendError::TimedOut));
     }

@@ -235,7 +235,7 @@ async fn resent_message_that_times_out_does_not_block_the_next_one() {
     for _ in 0..2 {
         connection.frame().await;
         drop(connection);
-        connection = peer.accept().await;
+        connection = peer.accept_as(RABBITMQ).await;
     }
     sleep(secs(5)).await;
     let (new, ()) = tokio::join!(client.send("/new").into_future(), async {
@@ -257,7 +257,8 @@ async fn receipt_header_of_the_application_is_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn receipt_timeout_fails_only_its_message() {
-    let (client, _peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
+    let (client, _peer, mut connection) =
+        start_as(config().receipt_timeout(secs(2)), RABBITMQ).await;
     assert_eq!(client.send("/a").await, Err(SendError::TimedOut));
     connection.frame().await;
     assert_eq!(connection.confirm_call(client.send("/b")).await.0, Ok(()));

@@ -19,7 +19,7 @@ use crate::peer::{
 async fn cancelled_or_timed_out_subscribe_is_undone() {
     let (client, mut peer, mut connection) = start(config().receipt_timeout(secs(2))).await;
     assert_pending(client.subscribe("/a")).await;
-    assert_eq!(client.subscribe("/a").await.unwrap_err(), Error::TimedOut);
+    assert_eq!(client.subscribe("/a").await.unwrap_err(), Error::NoReceipt);
     for id in 1..=2 {
         assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
         assert_eq!(connection.frame().await, format!("UNSUBSCRIBE\nid:{id}\n\n"));

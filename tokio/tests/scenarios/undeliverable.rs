@@ -122,7 +122,9 @@ impl Script {
     async fn start() -> Self {
         let backoff = Backoff { longest: Backoff::default().first, ..Backoff::default() };
         let config = config().resend(Resend::AtLeastOnce).receipt_timeout(secs(30));
-        let (client, peer, connection) = start(config.backoff(backoff)).await;
+        let (client, peer, mut connection) = start(config.backoff(backoff)).await;
+        // Without any receipt, a timeout would be `NoReceipt`.
+        connection.confirm_call(client.send("/first")).await.0.unwrap();
         Self { client, peer, connection }
     }
 

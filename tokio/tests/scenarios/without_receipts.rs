@@ -128,3 +128,21 @@ async fn refused_message_after_a_reconnect_delays_no_subscription() {
         client.send("/secret").await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn receipt_timeout_names_a_server_that_has_never_sent_a_receipt() {
+    for (server, has_confirmed, body_len, error) in [
+        ("", false, 1, SendError::NoReceipt),
+        ("", true, 1, SendError::TimedOut),
+        (RABBITMQ, false, 1, SendError::TimedOut),
+        // The server does not have the frame yet.
+        ("", false, 100_000, SendError::TimedOut),
+    ] {
+        let config = config().receipt_timeout(secs(5));
+        let (client, _peer, mut connection) = start_as(config, server).await;
+        if has_confirmed {
+            connection.confirm_call(client.send("/a")).await.0.unwrap();
+        }
+        assert_eq!(client.send("/a").body("x".repeat(body_len)).await, Err(error));
+    }
+}

@@ -2,7 +2,8 @@
 //!
 //! A call passes through up to three stages. A message beyond `max_pending` is *deferred*. A call
 //! that only needs a session with capacity is *ready*. A call whose frame is queued and whose
-//! receipt has not arrived is *pending*.
+//! receipt has not arrived is *pending*. A ready `begin` steps aside and *awaits a slot* while the
+//! broker allows no more transactions.
 
 mod window;
 
@@ -26,6 +27,7 @@ pub(super) struct Ledger {
     entries: SortedQueue<Key, Entry>,
     deferred: BTreeSet<Key>,
     ready: BTreeSet<Key>,
+    awaiting_slot: BTreeSet<Key>,
     /// When each call times out. All calls have the same timeout, so these arrive in order.
     deadlines: SortedQueue<(Instant, Key), ()>,
     /// When each message expires, if it can.
@@ -55,6 +57,14 @@ pub(super) struct Entry {
     pub(super) suspicions: u8,
 }
 
+#[derive(Clone, Copy)]
+pub(super) enum Stage {
+    Deferred,
+    AwaitingSlot,
+    Ready,
+    Pending(ReceiptId),
+}
+
 // Methods that inspect the unfinished calls.
 impl Ledger {
     pub(super) fn new(max_pending: usize) -> Self {
@@ -63,9 +73,31 @@ impl Ledger {
         ledger
     }
 
-    /// Returns whether a call of the application other than a flush has no result yet.
+    /// Returns whether a call of the application other than a flush waits for the broker.
     pub(super) fn has_calls(&self) -> bool {
-        self.entries.len() > self.resubscribes + self.flushes
+        self.entries.len() > self.resubscribes + self.flushes + self.awaiting_slot.len()
+    }
+
+    /// Returns the application's oldest call that has no result yet.
+    pub(super) fn oldest_call(&self) -> Option<Key> {
+        // The search passes the resubscribes, of which there can be many.
+        if self.entries.len() == self.resubscribes {
+            return None;
+        }
+        self.entries.iter().find(|(_, entry)| !entry.call.is_resubscribe()).map(|(key, _)| key)
+    }
+
+    pub(super) fn stage(&self, entry: &Entry) -> Stage {
+        match entry.receipt {
+            Some(receipt) => Stage::Pending(receipt),
+            None if self.deferred.contains(&entry.call.key) => Stage::Deferred,
+            None if self.awaiting_slot.contains(&entry.call.key) => Stage::AwaitingSlot,
+            None => Stage::Ready,
+        }
+    }
+
+    pub(super) fn awaits_slot(&self) -> bool {
+        !self.awaiting_slot.is_empty()
     }
 
     pub(super) fn has_flushes(&self) -> bool {
@@ -93,6 +125,7 @@ impl Ledger {
         match operation {
             Operation::Flush { .. } => false,
             Operation::Send { .. } if self.free_slots == 0 => false,
+            Operation::Begin { .. } if self.awaits_slot() => false,
             _ => self.ready.is_empty(),
         }
     }
@@ -169,6 +202,17 @@ impl Ledger {
         self.ready.remove(&key);
     }
 
+    /// Sets a ready `begin` aside until the broker allows another transaction.
+    pub(super) fn await_slot(&mut self, key: Key) {
+        self.ready.remove(&key);
+        self.awaiting_slot.insert(key);
+    }
+
+    /// Makes the oldest of those calls ready again.
+    pub(super) fn offer_slot(&mut self) {
+        self.ready.extend(self.awaiting_slot.pop_first());
+    }
+
     /// Makes a pending call ready for the next session. `sent` is how far its frame has got.
     pub(super) fn lose(&mut self, key: Key, sent: Sent, is_suspect: bool) {
         let Some(entry) = expected(self.entries.get_mut(key)) else { return };
@@ -195,6 +239,7 @@ impl Ledger {
         let mut was_deferred = false;
         if entry.receipt.is_none() {
             self.ready.remove(&key);
+            self.awaiting_slot.remove(&key);
             was_deferred = self.deferred.remove(&key);
         }
         if let Some(deadline) = call.deadline {
@@ -254,7 +299,10 @@ impl Ledger {
         if self.flushes == 0 {
             return None;
         }
-        let (key, _) = self.entries.iter().find(|(_, entry)| !entry.call.is_resubscribe())?;
+        // The caller of `flush` may hold the transaction for whose slot a `begin` waits.
+        let (key, _) = self.entries.iter().find(|(key, entry)| {
+            !entry.call.is_resubscribe() && !self.awaiting_slot.contains(key)
+        })?;
         let entry = expected(self.entries.get_mut(key))?;
         let Operation::Flush { known_losses, until } = &mut entry.call.operation else {
             return None;

@@ -27,7 +27,7 @@ pub(super) use self::frames::Queued;
 pub(crate) use self::frames::{ProtoClient, queued_len};
 use self::pending::{FrameKind, Pending};
 use self::routes::Routes;
-use self::transaction::Transaction;
+use self::transaction::{AckFrame, Transaction};
 use super::call::{Call, Key, Operation, Settlement};
 use super::reading::Reading;
 use super::subscription::Subscriptions;
@@ -199,6 +199,15 @@ impl Session {
             _ => FrameKind::Other,
         };
         self.pending.add(receipt, call.key, kind, end, now);
+        let can_withhold = |destination: &str| self.peer.can_withhold_receipt(destination);
+        let is_at_risk = match &call.operation {
+            Operation::Send { message, .. } => can_withhold(&message.destination),
+            Operation::Commit { transaction } => self.destinations(*transaction).any(can_withhold),
+            _ => false,
+        };
+        if is_at_risk {
+            self.pending.limit_wait(receipt);
+        }
         let has_relay_receipt = match kind {
             FrameKind::Commit(key) => {
                 self.transactions.get(&key).is_some_and(|open| open.has_relay_receipt)
@@ -317,18 +326,17 @@ impl Session {
         now: Instant,
     ) -> Result<Queued, CallError> {
         self.check_settlement(ack)?;
-        // In the default mode, a message that the broker has forgotten would stall its subscription.
-        let could_be_forgotten =
-            self.peer.broker().commit_forgets_open_acks && ack.ticket.is_required();
-        let is_postponed = waits_for_commit || could_be_forgotten;
+        // A chosen mode keeps its ACKs in the transaction, because a batch above its prefetch would hang.
+        let wanted = if self.peer.broker().keeps_transacted_messages && ack.ticket.is_required() {
+            AckFrame::AfterCommit
+        } else if waits_for_commit {
+            AckFrame::Postponed
+        } else {
+            AckFrame::Written
+        };
         let transaction = self.transactions.get_mut(&key).ok_or(CallError::LOST)?;
-        let queued = transaction.settle(
-            &mut self.protocol,
-            &mut self.routes,
-            ack,
-            is_postponed,
-            message_len,
-        )?;
+        let queued =
+            transaction.settle(&mut self.protocol, &mut self.routes, ack, wanted, message_len)?;
         if self.peer.has_window() {
             self.next_stall_check.get_or_insert(transaction.postpone_stall(now));
         }
@@ -372,6 +380,12 @@ impl Session {
             self.transactions.values_mut().for_each(Transaction::forget_written_acks);
         }
         Ok(queued)
+    }
+
+    /// Returns how many more transactions the broker allows.
+    pub(super) fn free_transaction_slots(&self) -> usize {
+        let Some(max) = self.peer.broker().max_transactions else { return usize::MAX };
+        max.saturating_sub(self.transactions.values().map(Transaction::slots).sum())
     }
 
     /// Aborts a transaction without a receipt, unless it has ended.

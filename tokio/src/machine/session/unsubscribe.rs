@@ -21,9 +21,16 @@ impl Session {
         messages: &MessageQueue,
     ) -> Result<Queued, CallError> {
         let mut has_to_wait = false;
+        let mut free_slots = self.free_transaction_slots();
         for transaction in self.transactions.values_mut() {
-            has_to_wait |=
-                transaction.delays_unsubscribe(&mut self.protocol, &mut self.routes, key)?;
+            let slots = transaction.slots();
+            has_to_wait |= transaction.delays_unsubscribe(
+                &mut self.protocol,
+                &mut self.routes,
+                key,
+                free_slots > 0,
+            )?;
+            free_slots -= transaction.slots() - slots;
         }
         // It then ends like a dropped subscription, whose UNSUBSCRIBE has no headers.
         if has_to_wait && headers.is_empty() {
@@ -83,17 +90,15 @@ impl Session {
         headers: &OwnedHeaders,
         receipt: Option<ReceiptId>,
     ) -> Result<(), RequestError> {
+        // If another BEGIN would end the session, the messages stay with the connection.
+        let has_untaken = self.routes.get(key).is_some_and(|route| !route.untaken.is_empty());
+        let returns_untaken = has_untaken && self.free_transaction_slots() > 0;
         let Some(route) = self.routes.get_mut(key) else { return Ok(()) };
         let mut request = with_headers(handle.into(), headers, UnsubscribeRequest::header);
         if let Some(receipt) = receipt {
             request = request.receipt(receipt);
         }
-        // Another BEGIN would end the session, so the messages would stay with the connection.
-        let can_begin = || {
-            let open = self.transactions.values().filter(|other| other.is_open());
-            open.count() < self.peer.broker().max_transactions
-        };
-        if route.untaken.is_empty() || !can_begin() {
+        if !returns_untaken {
             self.protocol.unsubscribe(request)?;
             self.routes.enter(key, RouteState::Unsubscribing);
             return Ok(());
