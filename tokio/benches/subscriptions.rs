@@ -85,12 +85,12 @@ impl Bench {
                 // A message for one subscription while all the others are full.
                 "subscriptions/full" => {
                     client.send(last.to_string()).no_receipt().await.unwrap();
-                    all.last_mut().unwrap().next().await.unwrap();
+                    all.last_mut().unwrap().recv().await.unwrap();
                 }
                 // A reply on a temporary queue, which RabbitMQ delivers without a SUBSCRIBE.
                 "subscriptions/reply" => {
                     client.send(REPLIES).no_receipt().await.unwrap();
-                    replies.next().await.unwrap();
+                    replies.recv().await.unwrap();
                 }
                 // One subscription ends, and another takes its id.
                 "subscriptions/replace" => {
@@ -114,7 +114,7 @@ async fn drain_and_subscribe(client: &Client, all: &mut Vec<Subscription>) {
     let mut jobs = Vec::new();
     for (id, mut subscription) in all.drain(..).enumerate() {
         client.send(id.to_string()).await.unwrap();
-        jobs.push(subscription.next().await.unwrap());
+        jobs.push(subscription.recv().await.unwrap());
         subscription.drain();
     }
     for job in &jobs {

@@ -25,7 +25,7 @@ pub(crate) async fn backlog_arrives_without_a_pause(f: &Fixture) -> Verdict {
         // In `auto` mode, no ACK wakes the client either.
         let mut backlog = client.subscribe(&f.queue).ack_mode(Auto).await.unwrap();
         for number in 0..count {
-            let Ok(message) = timeout(MAX_PAUSE, backlog.next()).await else {
+            let Ok(message) = timeout(MAX_PAUSE, backlog.recv()).await else {
                 return Err(format!("stalled after {number} of {count} messages"));
             };
             ensure(message.unwrap().body() == &body(number, len), "wrong message", number)?;

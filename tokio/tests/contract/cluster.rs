@@ -322,7 +322,7 @@ async fn count_results(observer: Client, tally: watch::Sender<Tally>) {
     let results = observer.subscribe("/queue/results").ack_on_take().await.unwrap();
     let failed = observer.subscribe("/queue/jobs.failed").ack_on_take().await.unwrap();
     let mut messages = stream::select(results, failed);
-    while let Some(message) = messages.next().await {
+    while let Some(Ok(message)) = messages.next().await {
         let job = number(&message);
         tally.send_modify(|tally| {
             tally.waiting.remove(&job);
@@ -342,6 +342,6 @@ async fn count_results(observer: Client, tally: watch::Sender<Tally>) {
 async fn reply_queue(requester: &Client, observer: &Client) -> String {
     requester.send("/queue/requests").header("reply-to", "/temp-queue/replies").await.unwrap();
     let mut requests = observer.subscribe("/queue/requests").ack_on_take().await.unwrap();
-    let request = timeout(STEP_TIMEOUT, requests.next()).await.unwrap().unwrap();
+    let request = timeout(STEP_TIMEOUT, requests.recv()).await.unwrap().unwrap();
     request.header("reply-to").unwrap().into_owned()
 }

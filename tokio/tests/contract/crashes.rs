@@ -38,7 +38,7 @@ async fn committed_results_survive_crashes() {
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
     let jobs = jobs.prefetch(CONCURRENCY).await.unwrap();
     // Each attempt has its own result, so that a redelivered job cannot hide a lost one.
-    let attempts = jobs.enumerate().map(async |(attempt, job)| {
+    let attempts = jobs.map(Result::unwrap).enumerate().map(async |(attempt, job)| {
         ((number(&job), attempt), process(&client, &job, attempt).await)
     });
     let mut attempts = attempts.buffer_unordered(CONCURRENCY.into());

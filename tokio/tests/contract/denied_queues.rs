@@ -134,7 +134,7 @@ async fn subscribe_waits_while_the_only_member_of_a_quorum_queue_is_down() {
     let subscriber = client.clone();
     let first_job = tokio::spawn(async move {
         let subscribe = subscriber.subscribe(&destination).header("x-queue-type", "quorum");
-        subscribe.await.unwrap().next().await.unwrap()
+        subscribe.await.unwrap().recv().await.unwrap()
     });
     // A denied `subscribe` fails after three sessions.
     let mut state = client.watch();

@@ -73,7 +73,7 @@ pub(crate) async fn acks_before_unsubscribe_take_effect(f: &Fixture) -> Verdict 
         }
         if end == "drain" {
             jobs.drain();
-            assert!(jobs.next().await.is_none());
+            assert!(jobs.recv().await.is_err());
         }
         if end == "unsubscribe" {
             jobs.unsubscribe().await.unwrap();

@@ -128,7 +128,7 @@ impl Fixture {
     }
 
     pub(crate) async fn next(&self, subscription: &mut Subscription) -> Verdict<Message> {
-        let next = timeout(self.timeout, subscription.next()).await.ok().flatten();
+        let next = timeout(self.timeout, subscription.recv()).await.ok().and_then(Result::ok);
         next.ok_or_else(|| format!("a message is missing: {subscription:?}"))
     }
 
@@ -159,7 +159,7 @@ impl Fixture {
             let subscribe = client.subscribe(queue).ack_mode(AckMode::Auto);
             let subscription = subscription.insert(subscribe.await.unwrap());
             client.send(queue).body(MARKER).await.unwrap();
-            subscription.next().await.unwrap();
+            subscription.recv().await.unwrap();
         }
         Audit { fixture: self, queue, client, subscription }
     }
@@ -227,7 +227,7 @@ impl Audit<'_> {
         self.client.send(self.queue).body(MARKER).await.unwrap();
         let mut numbers = Vec::new();
         loop {
-            let message = messages.next().await.unwrap();
+            let message = messages.recv().await.unwrap();
             if message.body() == MARKER {
                 break;
             }
@@ -236,7 +236,7 @@ impl Audit<'_> {
         let quiet = self.fixture.shorten(QUIET);
         let limit =
             |numbers: &[u32]| if is_complete(numbers) { quiet } else { self.fixture.timeout };
-        while let Ok(message) = timeout(limit(&numbers), messages.next()).await {
+        while let Ok(message) = timeout(limit(&numbers), messages.recv()).await {
             numbers.push(number(&message.unwrap()));
         }
         ensure_one_session(&self.client).unwrap();
@@ -292,6 +292,6 @@ pub(crate) fn ensure_one_session(client: &Client) -> Verdict {
 }
 
 pub(crate) async fn ensure_no_message(subscription: &mut Subscription) -> Verdict {
-    let next = timeout(QUIET, subscription.next()).await;
+    let next = timeout(QUIET, subscription.recv()).await;
     ensure(next.is_err(), "expected no further message", next)
 }

@@ -10,7 +10,7 @@ async fn resending_does_not_use_up_the_deliveries_of_own_jobs() {
     let client = config.connect().await.unwrap();
     let subscribe = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
     let mut jobs = subscribe.await.unwrap();
-    jobs.next().await.unwrap();
+    jobs.recv().await.unwrap();
     let result = client.send("/queue/results").await;
     assert!(matches!(result, Err(SendError::Unknown { .. })), "{result:?}");
     // Two sessions have ended, and the third may have started.

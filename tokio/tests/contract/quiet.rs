@@ -66,7 +66,7 @@ async fn idle_then_send(config: Config, topic: String) -> Result<(), Box<dyn Err
     }
 
     client.send(&topic).body("still here").await?;
-    let message = timeout(CALL_TIMEOUT, messages.next()).await?.ok_or("the subscription ended")?;
+    let message = timeout(CALL_TIMEOUT, messages.recv()).await??;
     assert_eq!(message.body(), "still here");
     if client.state().sessions != 1 {
         return Err("the message needed a new session".into());

@@ -74,7 +74,7 @@ fn turn_of_a_refused_subscription_delays_no_confirmed_one() {
             refused.push(subscribe_until_reconnect(f, &client).await);
         }
         f.cut(&client).await;
-        assert!(refused[0].next().await.is_none());
+        assert!(refused[0].recv().await.is_err());
         while refused.iter().any(|subscription| subscription.end_reason().is_none()) {
             let status = allowed[0].1.status();
             let has_to_wait = matches!(status, SubscriptionStatus::Retrying { .. });
@@ -93,7 +93,7 @@ fn allowed_subscription_survives_a_resubscribe_timeout_of_zero() {
         let mut refused = subscribe_until_reconnect(f, &client).await;
         let mut allowed = [(f.queue.clone(), client.subscribe(&f.queue).await.unwrap())];
         f.cut(&client).await;
-        assert!(refused.next().await.is_none());
+        assert!(refused.recv().await.is_err());
         ensure_all_continue(f, &mut allowed).await
     });
 }
@@ -115,7 +115,7 @@ fn unanswered_subscription_blocks_no_turn() {
         let mut refused = subscribe_until_reconnect(f, &client).await;
         f.cut(&client).await;
 
-        let end = timeout(Duration::from_secs(40), refused.next()).await;
+        let end = timeout(Duration::from_secs(40), refused.recv()).await;
         ensure(end.is_ok(), "the refused subscription gets no turn", refused.status())?;
         let reason = refused.end_reason();
         ensure(matches!(reason, Some(EndReason::Rejected { .. })), "expected Rejected", reason)?;

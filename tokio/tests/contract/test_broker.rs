@@ -89,7 +89,7 @@ async fn every_constructor_gives_a_broker_that_matches_wildcards() {
         ("#.b.*", "b.b.b.c", true),
         ("#.b", "b.c", false),
     ] {
-        for broker in [Broker::new(), Broker::default(), Broker::strict()] {
+        for broker in [Broker::new(), Broker::default(), Broker::new()] {
             let client = broker.config().connect().await.unwrap();
             let mut messages = client.subscribe(format!("/topic/{pattern}")).await.unwrap();
             broker.put(&format!("/topic/{topic}"), "0");
@@ -104,11 +104,11 @@ async fn every_constructor_gives_a_broker_that_matches_wildcards() {
 
 #[tokio::test(start_paused = true)]
 async fn temporary_queue_is_deleted_with_its_connection() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     let client = broker.config().connect().await.unwrap();
     let mut requests = client.subscribe(QUEUE).await.unwrap();
     client.send(QUEUE).header("reply-to", "/temp-queue/a").await.unwrap();
-    let request = requests.next().await.unwrap();
+    let request = requests.recv().await.unwrap();
     for expected in [1, 0] {
         request.reply().unwrap().await.unwrap();
         assert_eq!(broker.waiting(&request.header("reply-to").unwrap()), expected);
@@ -119,7 +119,7 @@ async fn temporary_queue_is_deleted_with_its_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn paused_broker_continues_where_it_stopped() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     // Only the client sends heart-beats. Those that arrive during the pause must count.
     let heart_beat = HeartBeat { incoming: HeartBeat::NONE.incoming, ..HeartBeat::every(QUIET) };
     let client = broker.config().heart_beat(heart_beat).connect().await.unwrap();
@@ -131,13 +131,13 @@ async fn paused_broker_continues_where_it_stopped() {
     assert_eq!((broker.waiting(QUEUE), broker.received().len()), (1, 0));
     broker.start();
     receipt.await.unwrap();
-    assert_eq!(messages.next().await.unwrap().body(), "0");
+    assert_eq!(messages.recv().await.unwrap().body(), "0");
     ensure_one_session(&client).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn cut_works_while_paused() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     let client = broker.config().connect().await.unwrap();
     broker.pause();
     let receipt = client.send(QUEUE).start().await;
@@ -150,12 +150,12 @@ async fn cut_works_while_paused() {
 
 #[tokio::test(start_paused = true)]
 async fn stopped_broker_refuses_connections_and_keeps_messages() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     let client = broker.config().connect().await.unwrap();
     let mut jobs = client.subscribe(QUEUE).ack_mode(AckMode::ClientIndividual).await.unwrap();
     let counts = || (broker.waiting(QUEUE), broker.unacknowledged(QUEUE));
     broker.put(QUEUE, "0");
-    jobs.next().await.unwrap();
+    jobs.recv().await.unwrap();
     assert_eq!(counts(), (0, 1));
 
     broker.stop();
@@ -168,7 +168,7 @@ async fn stopped_broker_refuses_connections_and_keeps_messages() {
     assert_eq!(broker.open().read(&mut [0]).await.unwrap(), 0);
 
     broker.start();
-    jobs.next().await.unwrap().ack().await.unwrap();
+    jobs.recv().await.unwrap().ack().await.unwrap();
     client.disconnect().await;
     assert_eq!(counts(), (0, 0));
 }

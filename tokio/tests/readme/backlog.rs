@@ -68,7 +68,7 @@ async fn stream_recipe_keeps_its_stream() {
     let subscribe = client.subscribe("/amq/queue/log").header("x-stream-offset", "first");
     let mut log = subscribe.ack_on_take().await.unwrap();
     for body in ["one", "two", "end"].repeat(RUNS) {
-        assert_eq!(with_timeout(log.next()).await.unwrap().body(), body);
+        assert_eq!(with_timeout(log.recv()).await.unwrap().body(), body);
     }
 }
 
@@ -199,7 +199,7 @@ pub(crate) async fn consume(client: &Client, queue: &str, expected: usize) -> Ve
     let mut messages = Vec::new();
     loop {
         let wait = Duration::from_millis(if messages.len() < expected { 30_000 } else { 500 });
-        let Ok(message) = timeout(wait, subscription.next()).await else { break };
+        let Ok(message) = timeout(wait, subscription.recv()).await else { break };
         messages.push(message.unwrap());
     }
     subscription.unsubscribe().await.unwrap();

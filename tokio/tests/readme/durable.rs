@@ -142,7 +142,7 @@ async fn assert_upgrade_finds_the_old_backlog(url: &str) {
     let old_reader = Client::connect(url).await.unwrap();
     let mut orders = subscribe(&old_reader, TOPIC).id(GENERATED_ID).await.unwrap();
     publish(url, 0..1).await;
-    let order = with_timeout(orders.next()).await.unwrap();
+    let order = with_timeout(orders.recv()).await.unwrap();
     let old_id = order.header("subscription").unwrap().into_owned();
     old_reader.disconnect().await;
     publish(url, 1..ORDERS).await;
@@ -165,7 +165,7 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     let new_reader = Reader::start(url, &[]).await;
     publish(url, ORDERS..2 * ORDERS).await;
     for expected in 0..2 * ORDERS {
-        let order = with_timeout(orders.next()).await.unwrap();
+        let order = with_timeout(orders.recv()).await.unwrap();
         assert_eq!(order.body().trim_ascii(), expected.to_string().as_bytes(), "{url}");
         order.ack().await.unwrap();
     }
@@ -173,7 +173,7 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     // The old queue is deleted with its reader, so a separate client would not find this order.
     let last = 2 * ORDERS;
     publish(url, last..last + 1).await;
-    let order = with_timeout(orders.next()).await.unwrap();
+    let order = with_timeout(orders.recv()).await.unwrap();
     let old_id = order.header("subscription").unwrap().into_owned();
     let refused = Client::connect(url).await.unwrap();
     let result = with_timeout(subscribe(&refused, TOPIC).id(old_id.clone()).into_future()).await;
@@ -185,7 +185,7 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     let separate = Client::connect(url).await.unwrap();
     let mut orders = subscribe_with_only_durable(&separate, TOPIC).id(old_id).await.unwrap();
     publish(url, last + 1..last + 2).await;
-    let order = with_timeout(orders.next()).await.unwrap();
+    let order = with_timeout(orders.recv()).await.unwrap();
     assert_eq!(order.body().trim_ascii(), (last + 1).to_string().as_bytes(), "{url}");
     with_timeout(orders.unsubscribe_with(&[("durable", "true")])).await.unwrap();
     separate.disconnect().await;
@@ -243,7 +243,7 @@ async fn assert_exchange_needs_a_non_exclusive_queue(url: &str) {
 async fn assert_receives(url: &str, mut subscription: Subscription, orders: Range<usize>) {
     let mut missing: BTreeSet<_> = orders.collect();
     while !missing.is_empty() {
-        let order = with_timeout(subscription.next()).await.unwrap();
+        let order = with_timeout(subscription.recv()).await.unwrap();
         let number = parse_order(&String::from_utf8_lossy(order.body()));
         assert!(missing.remove(&number), "{url}: unexpected order {number}");
         order.ack().await.unwrap();

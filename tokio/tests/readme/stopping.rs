@@ -16,7 +16,7 @@ const DURING_THIRD_ROUND: Duration = Duration::from_millis(250);
 
 /// Works on a queue of 100 jobs until `stop` completes, and returns how many are left.
 async fn jobs_left_after(stop: impl AsyncFnOnce(&Broker)) -> usize {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     (0..100).for_each(|_| broker.put(QUEUE, "job"));
     let client = broker.config().connect().await.unwrap();
     let (signal, signalled) = tokio::sync::oneshot::channel();
@@ -48,7 +48,7 @@ async fn a_job_that_keeps_failing_is_moved() {
 #[tokio::test(start_paused = true)]
 async fn a_stopped_loop_returns_its_buffered_jobs_unless_it_drains() {
     for (drains, left) in [(false, 4), (true, 0)] {
-        let broker = Broker::strict();
+        let broker = Broker::new();
         (0..5).for_each(|_| broker.put(QUEUE, "job"));
         let client = broker.config().connect().await.unwrap();
         let mut jobs = client.subscribe(QUEUE).prefetch(8).await.unwrap();
@@ -91,7 +91,7 @@ async fn an_idle_worker_stops_after_it_has_reconnected() {
 
 #[tokio::test(start_paused = true)]
 async fn the_worker_fails_if_its_subscription_ends() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     let client = broker.config().connect().await.unwrap();
     let work = with_timeout(worker::work(client.clone(), QUEUE, core::future::pending::<()>()));
     let (result, ()) = tokio::join!(work, async {

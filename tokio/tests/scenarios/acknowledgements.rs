@@ -23,8 +23,8 @@ pub(crate) async fn three_jobs(
         // ActiveMQ gets a NACK only for a persistent message.
         connection.deliver_with("1", id, "persistent:true\n").await;
     }
-    let messages = [jobs.next().await, jobs.next().await, jobs.next().await];
-    (jobs, messages.map(Option::unwrap))
+    let messages = [jobs.recv().await, jobs.recv().await, jobs.recv().await];
+    (jobs, messages.map(Result::unwrap))
 }
 
 /// Confirms frames until none arrives, and lists the command and the `id` of each.
@@ -118,7 +118,7 @@ async fn ack_is_stale_on_rabbitmq_after_the_subscription_ends() {
         for id in ["a", "b", "c"] {
             connection.deliver("1", id).await;
         }
-        let job = jobs.next().await.unwrap();
+        let job = jobs.recv().await.unwrap();
         match end {
             "drop" => drop(jobs),
             "unsubscribe" => {
@@ -191,14 +191,14 @@ async fn unsubscribe_does_not_overtake_an_ack_that_waits_for_the_outbox() {
 
 #[tokio::test(start_paused = true)]
 async fn ack_on_take_leaves_untaken_messages_with_the_broker() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     (0..500).for_each(|_| broker.put("/queue/a", "job"));
     let client = broker.config().connect().await.unwrap();
     let mut jobs = client.subscribe("/queue/a").ack_on_take().await.unwrap();
-    jobs.next().await.unwrap().ack().await.unwrap();
+    jobs.recv().await.unwrap().ack().await.unwrap();
     sleep(secs(60)).await;
     assert_eq!(broker.unacknowledged("/queue/a"), 16);
-    assert_eq!(jobs.take(199).count().await, 199);
+    assert_eq!(jobs.map(Result::unwrap).take(199).count().await, 199);
     client.disconnect().await;
     run_until_idle().await;
     assert_eq!((broker.waiting("/queue/a"), client.state().last_error.is_none()), (300, true));
@@ -210,13 +210,13 @@ async fn ack_on_take_discards_the_buffer_of_a_lost_session() {
     let mut jobs = connection.confirm_subscribe(client.subscribe("/a").ack_on_take()).await;
     connection.deliver("1", "a").await;
     connection.deliver("1", "b").await;
-    let taken = jobs.next().await.unwrap();
+    let taken = jobs.recv().await.unwrap();
     assert_eq!(confirm_all(&mut connection).await, "ACK:a");
     drop(connection);
     let mut connection = peer.accept().await;
     connection.deliver("1", "redelivered").await;
     assert!(!taken.is_stale());
-    assert_eq!(jobs.next().await.unwrap().body(), "redelivered");
+    assert_eq!(jobs.recv().await.unwrap().body(), "redelivered");
     assert_eq!(confirm_all(&mut connection).await, "SUBSCRIBE:1 ACK:redelivered");
 }
 
@@ -229,10 +229,10 @@ async fn disconnect_makes_messages_stale_and_ends_ack_on_take_at_once() {
     for id in ["taken", "buffered", "also buffered"] {
         connection.deliver("2", id).await;
     }
-    events.next().await.unwrap();
+    events.recv().await.unwrap();
     warnings();
     assert_eq!(client.disconnect().now_or_never(), None);
-    assert!(events.next().await.is_none());
+    assert!(events.recv().await.is_err());
     assert_eq!((a.is_stale(), a.ack().await), (true, Err(Error::Closed)));
     assert_eq!((events.end_reason(), &*warnings()), (Some(EndReason::Closed), ""));
     assert_eq!(confirm_all(&mut connection).await, "ACK:taken DISCONNECT");
@@ -247,7 +247,7 @@ async fn ack_on_take_overflows_if_the_broker_ignores_the_prefetch_and_reads_no_a
         let mut events = connection.confirm_subscribe(events).await;
         for number in 0..1000 {
             connection.deliver("1", &number.to_string()).await;
-            within_a_second(events.next()).await;
+            drop(within_a_second(events.recv()).await);
             if reads_acks {
                 assert!(connection.frame().await.starts_with("ACK"));
             }
@@ -271,18 +271,18 @@ async fn reusing_its_id_ends_a_dropped_subscription_at_once() {
 #[tokio::test(start_paused = true)]
 async fn dropped_messages_that_use_up_the_prefetch_are_logged_once() {
     for mode in [AckMode::Client, AckMode::ClientIndividual] {
-        let broker = Broker::strict();
+        let broker = Broker::new();
         (0..20).for_each(|_| broker.put("/queue/a", "job"));
         let client = broker.config().connect().await.unwrap();
         let mut jobs = client.subscribe("/queue/a").ack_mode(mode).prefetch(3).await.unwrap();
         warnings();
         for expected in [1, 0] {
-            drop(jobs.next().await);
-            jobs.next().await.unwrap().ack().await.unwrap();
+            drop(jobs.recv().await);
+            jobs.recv().await.unwrap().ack().await.unwrap();
             // A cumulative ACK has covered the dropped message.
             for _ in 0..if mode == AckMode::Client { 3 } else { 2 } {
                 assert_eq!(warnings(), "");
-                drop(within_a_second(jobs.next()).await);
+                drop(within_a_second(jobs.recv()).await);
                 run_until_idle().await;
             }
             assert_eq!(warnings().matches("used up the prefetch").count(), expected);
@@ -297,12 +297,12 @@ async fn no_order_of_acknowledgements_ends_the_session_or_misreports_a_message()
     const JOBS: usize = 8;
     let seeds = stomp_test::quick_or_full(100, 5000);
     for seed in 0..seeds {
-        let (mut random, broker) = (fastrand::Rng::with_seed(seed), Broker::strict());
+        let (mut random, broker) = (fastrand::Rng::with_seed(seed), Broker::new());
         let mode = if random.bool() { AckMode::Client } else { AckMode::ClientIndividual };
         (0..JOBS).for_each(|_| broker.put("/queue/a", "job"));
         let client = broker.config().connect().await.unwrap();
         let mut jobs = client.subscribe("/queue/a").ack_mode(mode).await.unwrap();
-        let messages: Vec<_> = jobs.by_ref().take(JOBS).collect().await;
+        let messages: Vec<_> = jobs.by_ref().map(Result::unwrap).take(JOBS).collect().await;
         let (mut jobs, mut open, mut acked) = (Some(jobs), Vec::new(), Vec::new());
         let always_holds_acks = random.bool();
         for _ in 0..25 {
@@ -414,15 +414,15 @@ async fn transaction_that_a_cumulative_ack_overrides_is_aborted_before_another_c
 
 #[tokio::test(start_paused = true)]
 async fn disconnect_ends_a_subscription_and_fails_a_repeated_ack() {
-    let client = Broker::strict().config().connect().await.unwrap();
+    let client = Broker::new().config().connect().await.unwrap();
     let mut jobs = client.subscribe("/queue/a").ack_mode(AckMode::ClientIndividual).await.unwrap();
     client.send("/queue/a").await.unwrap();
-    let job = within_a_second(jobs.next()).await.unwrap();
+    let job = within_a_second(jobs.recv()).await.unwrap();
     assert_eq!(job.destination(), "/queue/a");
     job.ack().await.unwrap();
     let stats = client.stats().await.unwrap();
     assert_eq!((stats.frames_received, stats.frames_queued), (4, 4));
     client.disconnect().await;
     assert_eq!(job.ack().await, Err(Error::Closed));
-    assert!(within_a_second(jobs.next()).await.is_none());
+    assert!(within_a_second(jobs.recv()).await.is_err());
 }

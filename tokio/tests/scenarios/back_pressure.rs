@@ -30,7 +30,7 @@ async fn worker_that_sends_results_finishes_a_backlog_in_each_mode() {
         let (_broker, client) = connect_with_backlog().await;
         let mut jobs = client.subscribe("/queue/jobs").ack_mode(mode).await.unwrap();
         for number in 0..JOBS {
-            let message = within_a_second(jobs.next()).await.unwrap();
+            let message = within_a_second(jobs.recv()).await.unwrap();
             assert_eq!(message.body(), &job(number));
             within_a_second(client.send("/queue/results")).await.unwrap();
             within_a_second(message.ack()).await.unwrap();
@@ -42,13 +42,13 @@ async fn worker_that_sends_results_finishes_a_backlog_in_each_mode() {
 async fn slow_acknowledging_reader_stays_within_capacity_and_keeps_its_session() {
     let (_broker, client) = connect_with_backlog().await;
     let mut other = client.subscribe("/queue/other").await.unwrap();
-    assert_pending(other.next()).await;
+    assert_pending(other.recv()).await;
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
     let mut jobs = jobs.capacity(2).max_parked_len(0).await.unwrap();
     sleep(secs(3600)).await;
     assert_eq!(client.stats().await.unwrap().frames_received, 3 + 2);
     for _ in 0..JOBS {
-        within_a_second(jobs.next()).await.unwrap().ack().await.unwrap();
+        within_a_second(jobs.recv()).await.unwrap().ack().await.unwrap();
         sleep(secs(1)).await;
     }
     assert_eq!((jobs.end_reason(), client.state().sessions), (None, 1));
@@ -61,9 +61,9 @@ async fn overflow_returns_the_buffered_messages_and_the_reason() {
     let mut jobs = jobs.capacity(2).max_parked_len(3000).await.unwrap();
     within_a_second(client.send("/queue/other")).await.unwrap();
     for number in 0..2 + 3 {
-        assert_eq!(jobs.next().await.unwrap().body(), &job(number));
+        assert_eq!(jobs.recv().await.unwrap().body(), &job(number));
     }
-    assert!(within_a_second(jobs.next()).await.is_none());
+    assert!(within_a_second(jobs.recv()).await.is_err());
     assert_eq!(jobs.end_reason(), Some(EndReason::Overflow { max_parked_len: 3000 }));
     run_until_idle().await;
     assert_eq!((broker.consumers("/queue/jobs"), client.state().sessions), (0, 1));
@@ -72,7 +72,7 @@ async fn overflow_returns_the_buffered_messages_and_the_reason() {
 #[tokio::test(start_paused = true)]
 async fn overflow_despite_a_prefetch_in_auto_mode_names_settings_that_prevent_it() {
     async fn end_reason(configure: fn(Subscribe<'_>) -> Subscribe<'_>) -> Option<EndReason> {
-        let client = Broker::strict().config().connect().await.unwrap();
+        let client = Broker::new().config().connect().await.unwrap();
         let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto).max_parked_len(100_000);
         let jobs = configure(jobs).await.unwrap();
         for number in 0..JOBS {
@@ -102,7 +102,7 @@ async fn stopped_reader_does_not_block_another_subscription() {
         run_until_idle().await;
         broker.put("/queue/other", "stop");
         assert_eq!(
-            tokio::time::timeout(secs(60), other.next()).await.unwrap().unwrap().body(),
+            tokio::time::timeout(secs(60), other.recv()).await.unwrap().unwrap().body(),
             "stop"
         );
         assert_eq!((start.elapsed().as_secs(), jobs.end_reason().is_some()), (waited, has_ended));
@@ -113,11 +113,11 @@ async fn stopped_reader_does_not_block_another_subscription() {
 async fn slow_reader_loses_nothing_while_another_reader_waits() {
     let (_broker, client) = connect_with_backlog().await;
     let mut other = client.subscribe("/queue/other").await.unwrap();
-    tokio::spawn(async move { other.next().await });
+    tokio::spawn(async move { other.recv().await });
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto);
     let mut jobs = jobs.max_parked_len(50_000).await.unwrap();
     for number in 0..JOBS {
-        assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), &job(number));
+        assert_eq!(within_a_second(jobs.recv()).await.unwrap().body(), &job(number));
         sleep(secs(4)).await;
     }
 }
@@ -133,7 +133,7 @@ async fn full_subscription_delays_neither_timeouts_nor_reconnects() {
     drop(connection);
     let _connection = within_a_second(peer.accept()).await;
     for body in ["a", "b", "c"] {
-        assert_eq!(within_a_second(full.next()).await.unwrap().body(), body);
+        assert_eq!(within_a_second(full.recv()).await.unwrap().body(), body);
     }
 }
 
@@ -166,12 +166,12 @@ async fn explicit_stop_reading_keeps_the_subscription_of_a_paused_reader() {
     for limit in [0, 50_000] {
         let (_broker, client) = connect_with_backlog().await;
         let mut other = client.subscribe("/queue/other").await.unwrap();
-        tokio::spawn(async move { other.next().await });
+        tokio::spawn(async move { other.recv().await });
         let jobs = client.subscribe("/queue/jobs").overflow(Overflow::StopReading);
         let mut jobs = jobs.max_parked_len(limit).await.unwrap();
         sleep(secs(600)).await;
         for number in 0..JOBS {
-            let message = within_a_second(jobs.next()).await.unwrap();
+            let message = within_a_second(jobs.recv()).await.unwrap();
             assert_eq!(message.body(), &job(number));
             within_a_second(message.ack()).await.unwrap();
         }
@@ -197,7 +197,7 @@ async fn pending_resubscribe_does_not_overflow_another_subscription_or_delay_flu
 #[tokio::test(start_paused = true)]
 async fn subscription_becomes_active_although_its_buffer_is_full() {
     for unread in [63, 64, 500] {
-        let broker = Broker::strict();
+        let broker = Broker::new();
         let client = broker.config().connect().await.unwrap();
         let updates = client.subscribe("/topic/prices").capacity(64).await.unwrap();
         (0..unread).for_each(|_| broker.put("/topic/prices", "1"));
@@ -235,7 +235,7 @@ async fn resubscribe_waits_for_the_reader_above_half_of_the_limit() {
         sleep(secs(3600)).await;
         assert_eq!(other.status() == SubscriptionStatus::Active, fits, "{limit}");
         for number in 0..20 {
-            assert_eq!(within_a_second(full.next()).await.unwrap().body(), &job(number));
+            assert_eq!(within_a_second(full.recv()).await.unwrap().body(), &job(number));
         }
         run_until_idle().await;
         assert_eq!((other.status(), full.end_reason()), (SubscriptionStatus::Active, None));
@@ -251,7 +251,7 @@ async fn resubscribe_does_not_overflow_a_subscription_whose_pause_has_timed_out(
     for id in ["1", "1", "2"] {
         connection.deliver(id, "job").await;
     }
-    other.next().await.unwrap();
+    other.recv().await.unwrap();
     drop(connection);
     let mut connection = peer.accept().await;
     connection.confirm().await;
@@ -301,7 +301,7 @@ async fn stale_messages_are_discarded_only_to_avoid_an_overflow() {
                 }
                 let mut jobs = jobs.prefetch(100).max_parked_len(limit).await.unwrap();
                 if waiting == "reader" {
-                    tokio::spawn(async move { other.next().await });
+                    tokio::spawn(async move { other.recv().await });
                 }
                 run_until_idle().await;
                 warnings();
@@ -313,7 +313,7 @@ async fn stale_messages_are_discarded_only_to_avoid_an_overflow() {
 
                 let (mut stale, mut done) = (0, 0);
                 while done < JOBS {
-                    let job = within_a_second(jobs.next()).await.expect(&case);
+                    let job = within_a_second(jobs.recv()).await.expect(&case);
                     if job.ack().await.is_ok() { done += 1 } else { stale += 1 }
                 }
                 let can_pause = waiting == "nobody" || (waiting == "reader" && overflow.is_some());
@@ -369,7 +369,7 @@ async fn reading_resumes_only_when_no_subscription_is_full() {
         for index in order {
             run_until_idle().await;
             assert_eq!(client.stats().await.unwrap().frames_received, before);
-            all.get_mut(index).unwrap().next().await.unwrap();
+            all.get_mut(index).unwrap().recv().await.unwrap();
         }
         run_until_idle().await;
         assert_eq!(client.stats().await.unwrap().frames_received, before + 1);
@@ -386,7 +386,7 @@ async fn heart_beats_continue_while_reading_is_paused() {
     }
     assert!(connection.read_available().await.starts_with("\n\n\n"));
     for number in 0..10 {
-        assert_eq!(within_a_second(full.next()).await.unwrap().body(), &number.to_string());
+        assert_eq!(within_a_second(full.recv()).await.unwrap().body(), &number.to_string());
     }
 }
 
@@ -399,21 +399,21 @@ async fn buffering_subscription_blocks_no_call() {
         within_a_second(client.send("/queue/jobs").body(job(number))).await.unwrap();
     }
     for number in 0..JOBS + 200 {
-        assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), &job(number));
+        assert_eq!(within_a_second(jobs.recv()).await.unwrap().body(), &job(number));
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn ack_with_ack_on_take_fails_only_if_the_message_was_stale_when_taken() {
     for (max_parked_len, overflows) in [(1 << 20, false), (2000, true)] {
-        let client = Broker::strict().config().connect().await.unwrap();
+        let client = Broker::new().config().connect().await.unwrap();
         let jobs = client.subscribe("/queue/jobs").capacity(1).ack_on_take();
         let mut jobs = jobs.max_parked_len(max_parked_len).await.unwrap();
         for number in 0..10 {
             client.send("/queue/jobs").body(job(number)).await.unwrap();
         }
         assert_eq!(jobs.end_reason().is_some(), overflows);
-        let message = jobs.next().await.unwrap();
+        let message = jobs.recv().await.unwrap();
         assert_eq!(message.is_stale(), overflows);
         assert_eq!(message.ack().await.is_err(), overflows);
         assert_eq!(message.nack().await, Err(stomp_tokio::Error::Stale));

@@ -57,7 +57,7 @@ async fn recorded(jobs: usize) -> (Client, Writes) {
 }
 
 async fn recorded_with_body(jobs: usize, body: &str) -> (Client, Writes) {
-    let (broker, writes) = (Broker::strict(), Writes::default());
+    let (broker, writes) = (Broker::new(), Writes::default());
     (0..jobs).for_each(|_| broker.put("/queue/jobs", body.to_owned()));
     let config = broker.config().heart_beat(HeartBeat { outgoing: 1000, incoming: 0 });
     let log = writes.clone();
@@ -90,7 +90,7 @@ async fn bursts_share_writes_and_their_tail_needs_no_flush() {
         writes.take();
         for _ in 0..1000 {
             match call {
-                "ack" => jobs.next().await.unwrap().ack().await.unwrap(),
+                "ack" => jobs.recv().await.unwrap().ack().await.unwrap(),
                 "no_receipt" => client.send("/topic/a").no_receipt().await.unwrap(),
                 _ => drop(client.send("/topic/a").start().await),
             }
@@ -110,7 +110,7 @@ async fn default_mode_writes_a_single_ack_at_once_and_many_together() {
         writes.take();
         let start = tokio::time::Instant::now();
         for _ in 0..1000 {
-            jobs.next().await.unwrap().ack().await.unwrap();
+            jobs.recv().await.unwrap().ack().await.unwrap();
         }
         assert_eq!(start.elapsed(), Duration::ZERO, "an ACK waited for a timer");
         run_until_idle().await;
@@ -128,7 +128,7 @@ async fn ack_outside_a_burst_is_written_before_it_returns() {
     for _ in 0..30 {
         block_for(Duration::from_millis(2));
         for _ in 0..10 {
-            jobs.next().await.unwrap().ack().await.unwrap();
+            jobs.recv().await.unwrap().ack().await.unwrap();
             assert_eq!(writes.take().concat().matches("ACK\n").count(), 1);
         }
     }
@@ -166,7 +166,7 @@ async fn busy_reader_does_not_stop_heart_beats_or_acks() {
         for _ in 0..5 {
             writes.take();
             for _ in 0..if acks { 2 } else { 12 } {
-                jobs.next().await.unwrap();
+                jobs.recv().await.unwrap();
                 block_for(Duration::from_millis(100));
             }
             assert!(!writes.take().is_empty(), "acks: {acks}, {len} bytes");
@@ -187,10 +187,10 @@ async fn client_reads_ahead_before_a_slow_reader_runs() {
         let mut write_five =
             || (0..5).all(|_| unconstrained(connection.write(&message)).now_or_never().is_some());
         assert!(write_five());
-        jobs.next().await.unwrap();
+        jobs.recv().await.unwrap();
         assert!(write_five(), "the connection is still full");
         for _ in 1..10 {
-            jobs.next().await.unwrap();
+            jobs.recv().await.unwrap();
         }
         sleep(secs(1)).await;
     }
@@ -198,13 +198,13 @@ async fn client_reads_ahead_before_a_slow_reader_runs() {
 
 #[tokio::test(start_paused = true)]
 async fn calls_in_a_burst_fail_like_single_calls() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     let limits = Limits { max_outbox_len: 10_000, ..Limits::CLIENT };
     let client = broker.config().limits(limits).receipt_timeout(secs(9)).connect().await.unwrap();
     let send = || client.send("/topic/a").body(vec![b'x'; 1000]).no_receipt();
     let mut jobs = client.subscribe("/queue/a").ack_mode(AckMode::Client).await.unwrap();
     broker.put("/queue/a", "job");
-    let job = jobs.next().await.unwrap();
+    let job = jobs.recv().await.unwrap();
     broker.cut();
     run_until_idle().await;
 
@@ -226,7 +226,7 @@ async fn calls_in_a_burst_fail_like_single_calls() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn bursts_of_several_threads_keep_their_order() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     let client = broker.config().max_pending(20).connect().await.unwrap();
     let tasks = ["/topic/a", "/topic/b", "/topic/c"].map(|topic| {
         let client = client.clone();

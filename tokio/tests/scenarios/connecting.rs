@@ -255,7 +255,7 @@ async fn the_largest_value_of_a_setting_means_no_limit() {
     let client = config.backoff(backoff).heart_beat(HeartBeat::every(max)).connect().await.unwrap();
     let mut jobs = client.subscribe("/a").capacity(usize::MAX).await.unwrap();
     client.send("/a").expires(max).await.unwrap();
-    assert!(jobs.next().await.is_some());
+    assert!(jobs.recv().await.is_ok());
     broker.cut();
     run_until_idle().await;
     assert_eq!(client.state().status, Status::Connecting);

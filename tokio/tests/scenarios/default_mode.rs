@@ -23,7 +23,7 @@ pub(crate) async fn queue_of(
     count: usize,
     prefetch: Option<u16>,
 ) -> (Broker, Client, Subscription) {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     (0..count).for_each(|job| broker.put(QUEUE, job.to_string()));
     let client = broker.config().connect().await.unwrap();
     let call = prefetch.into_iter().fold(client.subscribe(QUEUE), Subscribe::prefetch);
@@ -50,7 +50,7 @@ async fn message_is_settled_once_and_only_by_its_own_call() {
     let [a, b, c] = held.try_into().unwrap();
     a.reply().unwrap().no_receipt().await.unwrap();
     assert_pending(jobs.recv()).await;
-    assert_pending(StreamExt::next(&mut jobs)).await;
+    assert_pending(jobs.next()).await;
     assert_eq!(confirm_all(&mut connection).await, "SEND");
 
     assert_eq!([c.ack().await, c.ack().await, c.nack().await], [Ok(()), Ok(()), Err(Error::Stale)]);
@@ -65,7 +65,7 @@ async fn cancelled_calls_skip_no_job_and_acknowledge_none_unseen() {
     let (broker, _client, mut jobs) = queue_of(300, None).await;
     let mut seen = 0;
     while seen < 300 {
-        if let Some(job) = jobs.next().now_or_never() {
+        if let Some(job) = jobs.recv().now_or_never() {
             let job = job.unwrap();
             assert_eq!(job.body(), &seen.to_string());
             job.ack().await.unwrap();
@@ -88,7 +88,7 @@ async fn no_end_acknowledges_the_job_in_hand() {
             "disconnect" => client.disconnect().await,
             _ => {
                 jobs.drain();
-                assert!(jobs.next().await.is_none());
+                assert!(jobs.recv().await.is_err());
                 drop(jobs);
             }
         }
@@ -160,7 +160,7 @@ async fn transaction_consumes_its_jobs_only_if_it_commits() {
 #[tokio::test(start_paused = true)]
 async fn job_of_a_lost_session_comes_back_and_its_ack_succeeds() {
     let (broker, client, mut jobs) = queue_of(2, None).await;
-    let job = jobs.next().await.unwrap();
+    let job = jobs.recv().await.unwrap();
     broker.cut();
     sleep(secs(1)).await;
     assert_eq!((job.ack().await, job.nack().await), (Ok(()), Err(Error::ConnectionLost)));
@@ -177,7 +177,7 @@ async fn server_without_acks_works_unless_the_application_asked_for_them() {
     let (client, _peer, mut connection) = start(config()).await;
     let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE)).await;
     connection.write(MESSAGE).await;
-    assert_eq!(jobs.next().await.unwrap().nack().await, Err(Error::Stale));
+    assert_eq!(jobs.recv().await.unwrap().nack().await, Err(Error::Stale));
     // The server does not deliver again, so `drain` has to accept what is in flight.
     jobs.drain();
     run_until_idle().await;
@@ -228,7 +228,7 @@ async fn nack_that_would_delete_the_job_keeps_it_unless_it_asks_to_discard() {
 async fn ack_that_comes_too_late_is_an_error_except_on_a_topic() {
     for (end, error) in [("unsubscribe", Error::Stale), ("disconnect", Error::Closed)] {
         for (destination, expected) in [(QUEUE, Err(error)), ("/topic/a", Ok(()))] {
-            let broker = Broker::strict();
+            let broker = Broker::new();
             let client = broker.config().connect().await.unwrap();
             let mut jobs = client.subscribe(destination).await.unwrap();
             broker.put(destination, "job");
@@ -310,7 +310,7 @@ fn ack_on_take_is_written_when_main_returns() {
         let (client, _peer, mut connection) = start(config()).await;
         let mut jobs = connection.confirm_subscribe(client.subscribe(QUEUE).ack_on_take()).await;
         connection.deliver("1", "a").await;
-        jobs.next().await.unwrap();
+        jobs.recv().await.unwrap();
         connection
     });
     assert!(runtime().block_on(connection.frame()).starts_with("ACK\nid:a\n"));

@@ -26,8 +26,8 @@ async fn drain_returns_a_message_in_flight_if_its_id_matches() {
         run_until_idle().await;
         connection.deliver(written, "in flight").await;
         assert!(connection.confirm().await.starts_with("UNSUBSCRIBE"));
-        let job = within_a_second(jobs.next()).await;
-        assert_eq!(job.is_some(), is_match, "{id} on {version}, {leniency:?}");
+        let job = within_a_second(jobs.recv()).await;
+        assert_eq!(job.is_ok(), is_match, "{id} on {version}, {leniency:?}");
     }
 }
 
@@ -39,7 +39,7 @@ async fn late_message_of_a_literal_id_reaches_no_other_subscription() {
     assert!(connection.confirm().await.starts_with("UNSUBSCRIBE"));
     connection.deliver(r"a\cb", "late").await;
     connection.deliver("a:b", "own").await;
-    assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), "own");
+    assert_eq!(within_a_second(jobs.recv()).await.unwrap().body(), "own");
 }
 
 #[tokio::test(start_paused = true)]
@@ -50,6 +50,6 @@ async fn temporary_queue_gets_early_and_later_replies() {
     let mut replies = client.subscribe("/temp-queue/a:b").await.unwrap();
     connection.deliver(r"/temp-queue/a\cb", "later").await;
     for body in ["early", "later"] {
-        assert_eq!(within_a_second(replies.next()).await.unwrap().body(), body);
+        assert_eq!(within_a_second(replies.recv()).await.unwrap().body(), body);
     }
 }

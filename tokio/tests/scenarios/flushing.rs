@@ -17,13 +17,13 @@ async fn flush_twice(client: &Client) -> [Result<(), Error>; 2] {
 #[tokio::test(start_paused = true)]
 async fn reader_that_flushes_before_each_job_does_not_overflow() {
     for mode in [AckMode::Auto, AckMode::ClientIndividual] {
-        let broker = Broker::strict();
+        let broker = Broker::new();
         (0..500).for_each(|number| broker.put("/queue/jobs", format!("{number:1000}")));
         let client = broker.config().connect().await.unwrap();
         let jobs = client.subscribe("/queue/jobs").ack_mode(mode);
         let mut jobs = jobs.max_parked_len(0).await.unwrap();
         for number in 0..500 {
-            let job = within_a_second(jobs.next()).await.unwrap();
+            let job = within_a_second(jobs.recv()).await.unwrap();
             assert_eq!(job.body(), &format!("{number:1000}"));
             job.ack().await.unwrap();
             client.send("/queue/progress").no_receipt().await.unwrap();
@@ -38,7 +38,7 @@ async fn reader_that_flushes_before_each_job_does_not_overflow() {
 #[tokio::test(start_paused = true)]
 async fn flushes_read_ahead_up_to_half_of_the_limit() {
     for (limit, expected) in [(10_000_000, 100..101), (1_000_000, 40..52), (0, 1..3)] {
-        let broker = Broker::strict();
+        let broker = Broker::new();
         (0..100).for_each(|_| broker.put("/queue/jobs", vec![b'x'; 10_000]));
         let client = broker.config().connect().await.unwrap();
         let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::Auto);
@@ -72,7 +72,7 @@ async fn flush_reads_for_a_broker_that_writes_before_it_reads() {
         run_until_idle().await;
         assert_eq!(broker.is_finished(), is_blocked);
         for number in 0..200 {
-            let message = within_a_second(full.next()).await.unwrap();
+            let message = within_a_second(full.recv()).await.unwrap();
             assert_eq!(message.body(), &format!("{number:1000}"));
         }
     }
@@ -99,7 +99,7 @@ async fn each_clone_reports_the_losses_since_it_was_made() {
     connection
         .write("MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\nreply-to:/b\n\n\0")
         .await;
-    let request = requests.next().await.unwrap();
+    let request = requests.recv().await.unwrap();
     request.reply().unwrap().body(vec![b'x'; 10_000]).no_receipt().await.unwrap();
     drop(connection);
     run_until_idle().await;
@@ -126,7 +126,7 @@ async fn flush_reports_a_waiting_ack_unless_its_own_call_does() {
         tokio::spawn(async move { sender.send("/b").expires(secs(2)).await });
         run_until_idle().await;
 
-        let job = jobs.next().await.unwrap();
+        let job = jobs.recv().await.unwrap();
         match ack {
             "cancelled" => assert!(job.ack().now_or_never().is_none()),
             "awaited" => drop(tokio::spawn(async move { assert_eq!(job.ack().await, LOST) })),
@@ -146,7 +146,7 @@ async fn flush_reports_an_ack_that_reaches_the_task_after_its_session_has_ended(
     let jobs = client.subscribe("/a").ack_mode(AckMode::ClientIndividual);
     let mut jobs = connection.confirm_subscribe(jobs).await;
     connection.deliver("1", "job").await;
-    let job = jobs.next().await.unwrap();
+    let job = jobs.recv().await.unwrap();
     drop(connection);
     run_until_idle().await;
     assert_eq!((job.ack().await, client.flush().await), (LOST, Ok(())));

@@ -41,7 +41,7 @@ async fn dropped_job_ends_the_subscription_at_once_unless_it_is_settled() {
 
 #[tokio::test(start_paused = true)]
 async fn asking_while_holding_a_job_ends_the_subscription() {
-    for call in ["recv", "next", "stream"] {
+    for call in ["recv", "stream"] {
         let (broker, client, mut jobs) = queue_of(3, None).await;
         let job = jobs.recv().await.unwrap();
         error_count();
@@ -49,8 +49,7 @@ async fn asking_while_holding_a_job_ends_the_subscription() {
         assert_eq!(jobs.end_reason(), None);
         match call {
             "recv" => assert_eq!(jobs.recv().now_or_never().unwrap().unwrap_err(), FORGOTTEN),
-            "next" => assert!(jobs.next().now_or_never().unwrap().is_none()),
-            _ => assert!(StreamExt::next(&mut jobs).now_or_never().unwrap().is_none()),
+            _ => assert_eq!(jobs.next().now_or_never().unwrap().unwrap().unwrap_err(), FORGOTTEN),
         }
         assert_eq!((jobs.end_reason(), error_count()), (Some(FORGOTTEN), 1), "{call}");
 
@@ -65,7 +64,9 @@ async fn asking_while_holding_a_job_ends_the_subscription() {
 async fn asking_while_holding_a_chosen_prefetch_waits_for_an_ack() {
     for prefetch in [1, 3] {
         let (_broker, _client, mut jobs) = queue_of(5, Some(prefetch)).await;
-        let held: Vec<_> = within_a_second(jobs.by_ref().take(prefetch.into()).collect()).await;
+        let held: Vec<_> =
+            within_a_second(jobs.by_ref().map(Result::unwrap).take(prefetch.into()).collect())
+                .await;
         assert_pending(jobs.recv()).await;
         held.last().unwrap().ack().await.unwrap();
         assert_eq!(within_a_second(jobs.recv()).await.unwrap().body(), &prefetch.to_string());
@@ -103,7 +104,7 @@ async fn topics_and_chosen_modes_may_hold_and_drop_messages() {
         (QUEUE, |call| call.ack_mode(AckMode::ClientIndividual)),
     ];
     for (destination, choose) in modes {
-        let broker = Broker::strict();
+        let broker = Broker::new();
         let client = broker.config().connect().await.unwrap();
         let mut messages = choose(client.subscribe(destination)).await.unwrap();
         (0..3).for_each(|_| broker.put(destination, "news"));
@@ -177,7 +178,7 @@ async fn jobs_of_a_stream_that_take_has_dropped_can_be_acknowledged() {
     for (prefetch, concurrency) in [(None, 1), (Some(4), 4)] {
         let (broker, client, jobs) = queue_of(10, prefetch).await;
         error_count();
-        let work = jobs.take(6).for_each_concurrent(concurrency, async |job| {
+        let work = jobs.map(Result::unwrap).take(6).for_each_concurrent(concurrency, async |job| {
             sleep(secs(1)).await;
             job.ack().await.unwrap();
         });

@@ -27,7 +27,7 @@ impl Session {
             connection.confirm_subscribe(client.subscribe(source).ack_mode(AckMode::Auto)).await;
         let head = format!("MESSAGE\nsubscription:1\nmessage-id:m\nack:m\ndestination:{source}");
         connection.write(&format!("{head}\n{headers}\n{body}\0")).await;
-        let original = within_a_second(jobs.next()).await.unwrap();
+        let original = within_a_second(jobs.recv()).await.unwrap();
         drop(jobs);
         assert!(connection.frame().await.starts_with("UNSUBSCRIBE"));
         Self { client, connection, original }
@@ -185,7 +185,7 @@ async fn content_length_is_written_if_the_original_had_it_or_the_body_needs_it()
 #[tokio::test(start_paused = true)]
 async fn text_that_is_replaced_by_binary_data_gets_a_length() {
     let session = Session::receive("", "job").await;
-    let broker = Broker::strict();
+    let broker = Broker::new();
     let client = broker.config().connect().await.unwrap();
     client.send("/queue/b").forward(&session.original).body(&b"\xff"[..]).await.unwrap();
     assert_eq!(broker.received().pop().unwrap().header("content-length").as_deref(), Some("1"));

@@ -264,14 +264,14 @@ async fn reader_that_waits_for_a_window_full_of_held_acks_gets_the_cause() {
             let head =
                 format!("MESSAGE\nsubscription:1\nmessage-id:{id}\nack:{id}\ndestination:/a");
             connection.write(&format!("{head}\n\n{}\0", "x".repeat(body_len))).await;
-            transaction.ack(&jobs.next().await.unwrap()).await.unwrap();
+            transaction.ack(&jobs.recv().await.unwrap()).await.unwrap();
         }
         // A slow transaction is harmless while nobody waits for a message.
         sleep(secs(100)).await;
         assert_eq!(jobs.end_reason(), None);
 
         let start = Instant::now();
-        let has_ended = matches!(timeout(secs(100), jobs.next()).await, Ok(None));
+        let has_ended = matches!(timeout(secs(100), jobs.recv()).await, Ok(Err(_)));
         assert_eq!(has_ended && start.elapsed() <= secs(30), is_full);
         assert_eq!(jobs.end_reason(), is_full.then_some(EndReason::WindowFull { window: 10_240 }));
         let (result, frames) = tokio::join!(transaction.commit(), confirm_all(&mut connection));

@@ -212,7 +212,7 @@ async fn message_that_fits_no_subscription_is_reported_once_in_each_session() {
         warnings();
         connection.write(&message("subscription:ended\ndestination:/b")).await;
         connection.write(&message("destination:/a")).await;
-        jobs.next().await.unwrap();
+        jobs.recv().await.unwrap();
         assert_eq!(warnings(), "");
 
         connection.write(&message("destination:/topic/\x1b").repeat(3)).await;

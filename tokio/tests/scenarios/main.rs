@@ -39,6 +39,7 @@ mod slow_calls;
 mod sources;
 mod splitting;
 mod spring_refusals;
+mod stream_end;
 mod subscriptions;
 mod transactions;
 mod transports;

@@ -21,7 +21,7 @@ async fn calls_bound_to_a_lost_session_fail_at_once() {
     let mut jobs =
         connection.confirm_subscribe(client.subscribe("/queue/a").ack_mode(AckMode::Client)).await;
     connection.deliver("1", "a").await;
-    let (job, transaction) = (jobs.next().await.unwrap(), client.begin().await.unwrap());
+    let (job, transaction) = (jobs.recv().await.unwrap(), client.begin().await.unwrap());
     assert!(!job.is_stale());
     drop((peer, connection));
     run_until_idle().await;
@@ -114,7 +114,7 @@ fn runtime_shutdown_completes_pending_calls() {
         (client, connection, jobs, receipt)
     });
     assert_eq!(receipt.now_or_never(), Some(Err(SendError::Unknown { received: false })));
-    assert!(jobs.next().now_or_never().unwrap().is_none());
+    assert!(jobs.recv().now_or_never().unwrap().is_err());
     assert_eq!(
         (jobs.end_reason(), client.state().status),
         (Some(EndReason::Closed), Status::Closed)
@@ -224,7 +224,7 @@ async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions(
             delays.push(end.elapsed().as_millis());
             connection.confirm().await;
             connection.deliver("1", "again").await;
-            jobs.next().await.unwrap();
+            jobs.recv().await.unwrap();
             match activity {
                 "long session" => sleep(secs(5)).await,
                 "confirmed send" => {

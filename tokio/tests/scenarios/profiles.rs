@@ -59,7 +59,7 @@ async fn spring_needs_neither_receipts_nor_ack_headers() {
     drop(connection);
     let mut connection = peer.accept().await;
     connection.write("MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\n\n\0").await;
-    within_a_second(jobs.next()).await.unwrap().ack().await.unwrap();
+    within_a_second(jobs.recv()).await.unwrap().ack().await.unwrap();
     within_a_second(client.send("/app/a")).await.unwrap();
     let transaction = client.begin().await.unwrap();
     transaction.send("/a").await.unwrap();
@@ -299,7 +299,7 @@ async fn transactions_that_fill_the_heap_of_activemq_cause_one_warning() {
         let mut connection = peer.accept_as(server).await;
         confirm_all(&mut connection).await;
         connection.deliver("1", "a").await;
-        client.begin().await.unwrap().ack(&jobs.next().await.unwrap()).await.unwrap();
+        client.begin().await.unwrap().ack(&jobs.recv().await.unwrap()).await.unwrap();
         assert_eq!(warnings().matches("heap is full").count(), count, "{server} {mode:?}");
     }
 }

@@ -95,7 +95,7 @@ async fn own_reconnect_loop_logs_in_before_it_subscribes() {
         loop {
             let client = config.clone().connect().await.unwrap();
             let mut news = log_in_and_subscribe(&client).await;
-            while let Some(message) = news.next().await {
+            while let Ok(message) = news.recv().await {
                 sender.send(message).unwrap();
             }
             assert_eq!(news.end_reason(), Some(EndReason::Closed));

@@ -29,7 +29,7 @@ pub(crate) struct Relay {
 
 impl Relay {
     pub(crate) fn new(round_trip: Duration) -> Self {
-        Self { broker: Broker::strict(), round_trip, cuts: Arc::default() }
+        Self { broker: Broker::new(), round_trip, cuts: Arc::default() }
     }
 
     /// Returns the recommended configuration for a client that connects through this relay.

@@ -21,8 +21,8 @@ async fn each_request_gets_its_own_reply_in_each_session_and_a_late_reply_is_dro
         assert_eq!((late.unwrap_err(), start.elapsed()), (Error::TimedOut, secs(3)));
         let request = |body| within_a_second(client.request("/service", body));
         let (a, b, ()) = tokio::join!(request("a"), request("b"), async {
-            let [late, a, b] = [service.next().await, service.next().await, service.next().await];
-            for request in [late, b, a].map(Option::unwrap) {
+            let [late, a, b] = [service.recv().await, service.recv().await, service.recv().await];
+            for request in [late, b, a].map(Result::unwrap) {
                 request.reply().unwrap().body(request.body().to_ascii_uppercase()).await.unwrap();
             }
         });
@@ -50,7 +50,7 @@ async fn a_program_that_seeds_fastrand_does_not_get_the_reply_to_its_previous_ru
     let second = start_run().await;
     let (reply, ()) =
         tokio::join!(within_a_second(second.request("/queue/service", "new")), async {
-            for request in [requests.next().await.unwrap(), requests.next().await.unwrap()] {
+            for request in [requests.recv().await.unwrap(), requests.recv().await.unwrap()] {
                 request.reply().unwrap().body(request.body().clone()).await.unwrap();
             }
         });
@@ -106,7 +106,7 @@ async fn replies_to_a_temporary_queue_are_buffered_until_subscribe() {
     let mut replies = within_a_second(client.subscribe("/temp-queue/mine")).await.unwrap();
     connection.deliver("/temp-queue/mine", "late").await;
     for body in ["early", "late"] {
-        assert_eq!(within_a_second(replies.next()).await.unwrap().body(), body);
+        assert_eq!(within_a_second(replies.recv()).await.unwrap().body(), body);
     }
     drop(replies);
     assert_eq!(connection.frame().await, "");
@@ -126,7 +126,7 @@ async fn reply_is_refused_if_a_header_that_it_needs_is_malformed() {
     ] {
         let head = format!("MESSAGE\nsubscription:1\nmessage-id:1\ndestination:/a\n{valid}\n");
         connection.write_bytes(&[head.as_bytes(), line, b"\n\n\0"].concat()).await;
-        let request = within_a_second(requests.next()).await.unwrap();
+        let request = within_a_second(requests.recv()).await.unwrap();
         assert_eq!(request.malformed_headers().collect::<Vec<_>>(), [line]);
         let reply = || request.reply().unwrap();
         for result in [reply().await, reply().start().await.await] {

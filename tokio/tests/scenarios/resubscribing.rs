@@ -46,8 +46,8 @@ async fn refuse_resubscribe_for(
 #[tokio::test(start_paused = true)]
 async fn a_temporary_refusal_is_retried_with_back_off_while_other_subscriptions_work() {
     let (mut locked, mut free, broker) = refuse_resubscribe_for(config(), 100).await;
-    assert!(timeout(secs(2), free.next()).await.unwrap().is_some());
-    assert!(timeout(secs(135), locked.next()).await.unwrap().is_some());
+    assert!(timeout(secs(2), free.recv()).await.unwrap().is_ok());
+    assert!(timeout(secs(135), locked.recv()).await.unwrap().is_ok());
     let refusals = broker.await.unwrap();
     assert!((4..20).contains(&refusals), "{refusals}");
     assert_eq!((locked.end_reason(), free.end_reason()), (None, None));
@@ -69,7 +69,7 @@ async fn retries_stop_at_the_resubscribe_timeout() {
 async fn retries_outlast_the_receipt_timeout() {
     let (mut locked, _free, _broker) =
         refuse_resubscribe_for(config().receipt_timeout(secs(1)), 100).await;
-    assert!(timeout(secs(135), locked.next()).await.unwrap().is_some());
+    assert!(timeout(secs(135), locked.recv()).await.unwrap().is_ok());
 }
 
 #[tokio::test(start_paused = true)]

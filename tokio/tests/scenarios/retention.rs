@@ -12,7 +12,7 @@ async fn forward_keeps_the_read_buffer_only_for_a_body_above_64_kib() {
         let (client, _peer, mut connection) = start(config().receipts(false)).await;
         let mut jobs = connection.confirm_subscribe(client.subscribe("/a")).await;
         let frame = format!("{HEAD}\n{}\0", "x".repeat(len));
-        let ((), original) = tokio::join!(connection.write(&frame), jobs.next());
+        let ((), original) = tokio::join!(connection.write(&frame), jobs.recv());
         let original = original.unwrap();
 
         let mut send = None;
@@ -46,7 +46,7 @@ async fn max_parked_len_counts_every_byte_of_a_head() {
             run_until_idle().await;
 
             let overflow = EndReason::Overflow { max_parked_len: MAX_PARKED_LEN };
-            assert!(within_a_second(jobs.next()).await.is_some());
+            assert!(within_a_second(jobs.recv()).await.is_ok());
             assert_eq!(jobs.end_reason(), (len == 2000).then_some(overflow), "{version}: {line}");
         }
     }

@@ -56,7 +56,7 @@ async fn task_yields_although_its_transport_is_always_ready() {
 
 #[tokio::test(start_paused = true)]
 async fn reader_with_a_backlog_lets_other_tasks_run() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     for _ in 0..1000 {
         broker.put("/queue/jobs", "job");
     }
@@ -67,7 +67,7 @@ async fn reader_with_a_backlog_lets_other_tasks_run() {
     for _ in 0..5 {
         let other_task = tokio::spawn(async {});
         for _ in 0..200 {
-            jobs.next().await.unwrap();
+            jobs.recv().await.unwrap();
         }
         assert!(other_task.is_finished());
     }
@@ -94,7 +94,7 @@ async fn turns_of_a_neighbour(len: usize, time: Duration) -> usize {
     let (_client, _connection, mut subscription) = subscribe_to_backlog(BACKLOG, len).await;
     let reader = tokio::spawn(async move {
         for _ in 0..BACKLOG {
-            subscription.next().await.unwrap();
+            subscription.recv().await.unwrap();
         }
     });
     let neighbour = tokio::spawn(async move {
@@ -125,7 +125,7 @@ async fn busy_task_does_not_throttle_receiving_small_messages() {
     connection.write("ERROR\nmessage:shutting down\n\n\0").await;
     let mut turns = 0;
     while subscription.status() == SubscriptionStatus::Active {
-        while subscription.next().now_or_never().is_some() {}
+        while subscription.recv().now_or_never().is_some() {}
         tokio::time::advance(Duration::from_millis(5)).await;
         turns += 1;
     }
@@ -138,10 +138,10 @@ async fn quick_reader_builds_no_backlog() {
     let count = 5000;
     let (_client, _connection, mut subscription) = subscribe_to_backlog(count, 2000).await;
     for _ in 0..count * 2 / 3 {
-        subscription.next().await.unwrap();
+        subscription.recv().await.unwrap();
     }
     // The connection task cannot run here. A poll that only yields is followed by another.
-    let buffered = (0..count).filter_map(|_| subscription.next().now_or_never()).count();
+    let buffered = (0..count).filter_map(|_| subscription.recv().now_or_never()).count();
     assert!(buffered < 64, "{buffered} buffered messages");
 }
 
@@ -151,7 +151,7 @@ async fn reader_with_a_backlog_does_not_overrun_a_channel() {
     let (_client, _connection, mut subscription) = subscribe_to_backlog(count, 100).await;
     let (sender, mut receiver) = tokio::sync::broadcast::channel(128);
     tokio::spawn(async move {
-        while let Some(message) = subscription.next().await {
+        while let Ok(message) = subscription.recv().await {
             sender.send(message.body().clone()).unwrap();
         }
     });
@@ -188,7 +188,7 @@ impl AsyncRead for CountedReads {
 
 #[tokio::test(start_paused = true)]
 async fn paused_task_is_not_woken_for_each_small_message() {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     for _ in 0..300 {
         broker.put("/queue/jobs", "job");
     }
@@ -204,7 +204,7 @@ async fn paused_task_is_not_woken_for_each_small_message() {
     run_until_idle().await;
     reads.store(0, Relaxed);
     for _ in 0..300 {
-        jobs.next().await.unwrap();
+        jobs.recv().await.unwrap();
         run_until_idle().await;
     }
     assert!(reads.load(Relaxed) < 30, "{reads:?} reads");
@@ -213,7 +213,7 @@ async fn paused_task_is_not_woken_for_each_small_message() {
 #[test]
 fn callback_on_the_connection_task_can_call_the_client() {
     let scenario = async {
-        let broker = Broker::strict();
+        let broker = Broker::new();
         let client = broker.config().connect().await.unwrap();
         let sender = client.clone();
         let request = client.subscribe("/queue/jobs").headers_from(move || {

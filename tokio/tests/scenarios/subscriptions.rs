@@ -54,13 +54,13 @@ async fn refused_resubscribe_ends_only_that_subscription() {
         assert_eq!(header(&connection.frame().await, "destination"), Some("/gone"));
         connection.write(&format!("ERROR\nmessage:{error}\n\nwhy\0")).await;
     }
-    assert!(within_a_second(gone.next()).await.is_none());
+    assert!(within_a_second(gone.recv()).await.is_err());
     let (message, explanation) = ("not_found".to_owned(), "why".to_owned());
     assert_eq!(gone.end_reason(), Some(EndReason::Rejected { message, explanation }));
     let mut connection = peer.accept().await;
     assert_eq!(header(&connection.confirm().await, "destination"), Some("/good"));
     connection.deliver("2", "a").await;
-    assert_eq!(within_a_second(good.next()).await.unwrap().body(), "a");
+    assert_eq!(within_a_second(good.recv()).await.unwrap().body(), "a");
 }
 
 #[tokio::test(start_paused = true)]
@@ -70,7 +70,7 @@ async fn subscription_ends_if_the_next_session_cannot_encode_its_headers() {
         connection.confirm_subscribe(client.subscribe("/a").header("selector", "a\nb")).await;
     drop(connection);
     let _connection = peer.answer("CONNECTED\n\n\0").await;
-    assert!(within_a_second(jobs.next()).await.is_none());
+    assert!(within_a_second(jobs.recv()).await.is_err());
     assert_eq!(jobs.end_reason(), Some(EndReason::NotRenewed));
 }
 
@@ -81,7 +81,7 @@ async fn unsubscribe_after_the_end_is_stale_while_connected() {
     for headers in [&[][..], &[("durable", "true")]] {
         let mut events = client.subscribe("/topic/a").await.unwrap();
         events.drain();
-        assert!(events.next().await.is_none());
+        assert!(events.recv().await.is_err());
         assert_eq!(events.unsubscribe_with(headers).await, Err(Error::Stale));
     }
 
@@ -130,10 +130,10 @@ async fn nack_redelivers_a_message_unless_requeue_is_false() {
     let mut jobs = client.subscribe("/topic/a").ack_mode(AckMode::Client).await.unwrap();
     let mut copies = client.subscribe("/topic/a").await.unwrap();
     broker.put("/topic/a", "poison");
-    within_a_second(jobs.next()).await.unwrap().nack().await.unwrap();
-    within_a_second(jobs.next()).await.unwrap().nack_with(&[("requeue", "false")]).await.unwrap();
-    assert_pending(jobs.next()).await;
-    assert_eq!(within_a_second(copies.next()).await.unwrap().body(), "poison");
+    within_a_second(jobs.recv()).await.unwrap().nack().await.unwrap();
+    within_a_second(jobs.recv()).await.unwrap().nack_with(&[("requeue", "false")]).await.unwrap();
+    assert_pending(jobs.recv()).await;
+    assert_eq!(within_a_second(copies.recv()).await.unwrap().body(), "poison");
 }
 
 #[tokio::test(start_paused = true)]
@@ -147,9 +147,9 @@ async fn drain_in_auto_mode_returns_the_messages_in_flight() {
     connection.deliver("1", "in flight").await;
     assert!(connection.confirm().await.starts_with("UNSUBSCRIBE"));
     for body in ["before", "in flight"] {
-        assert_eq!(within_a_second(jobs.next()).await.unwrap().body(), body);
+        assert_eq!(within_a_second(jobs.recv()).await.unwrap().body(), body);
     }
-    assert!(within_a_second(jobs.next()).await.is_none());
+    assert!(within_a_second(jobs.recv()).await.is_err());
     assert_eq!(jobs.end_reason(), Some(EndReason::Drained));
 }
 
@@ -162,7 +162,7 @@ async fn drain_in_client_mode_writes_acks_before_unsubscribe() {
     run_until_idle().await;
     jobs.drain();
     connection.deliver("1", "after").await;
-    while let Some(job) = within_a_second(jobs.next()).await {
+    while let Ok(job) = within_a_second(jobs.recv()).await {
         job.ack().await.unwrap();
     }
     drop(jobs);
@@ -178,7 +178,7 @@ async fn message_confirms_its_subscribe_and_a_late_first_receipt_is_logged_once(
         connection.frame().await;
         connection.deliver("1", "a").await;
     });
-    assert_eq!(jobs.unwrap().next().await.unwrap().body(), "a");
+    assert_eq!(jobs.unwrap().recv().await.unwrap().body(), "a");
     sleep(secs(60)).await;
     for is_logged in [true, false] {
         let _receipt = client.send("/a").start().await;
@@ -216,7 +216,7 @@ async fn untaken_messages_are_returned_where_the_broker_would_keep_them() {
                     connection.confirm_subscribe(client.subscribe("/a").ack_mode(mode)).await;
                 connection.deliver("1", "a").await;
                 connection.deliver("1", "b").await;
-                let job = jobs.next().await.unwrap();
+                let job = jobs.recv().await.unwrap();
                 if end == "drain" {
                     jobs.drain();
                     run_until_idle().await;
@@ -351,7 +351,7 @@ async fn reused_id_waits_for_the_receipt_of_the_old_unsubscribe() {
             let subscribe = || client.subscribe("/a").id("jobs").ack_mode(mode);
             let mut old = connection.confirm_subscribe(subscribe()).await;
             connection.deliver("jobs", "first").await;
-            let message = old.next().await;
+            let message = old.recv().await;
             if !end.ends_with("message") {
                 drop(message);
             }
@@ -374,7 +374,7 @@ async fn reused_id_waits_for_the_receipt_of_the_old_unsubscribe() {
             connection.write(&format!("RECEIPT\nreceipt-id:{receipt}\n\n\0")).await;
             assert!(connection.confirm().await.starts_with("SUBSCRIBE"));
             connection.deliver("jobs", "new").await;
-            assert_eq!(within_a_second(new).await.unwrap().next().await.unwrap().body(), "new");
+            assert_eq!(within_a_second(new).await.unwrap().recv().await.unwrap().body(), "new");
         }
     }
 }
@@ -453,7 +453,7 @@ async fn assert_reused_id_gets_no_late_message(server: &str) {
         connection.deliver(id, "new").await;
         jobs = new.unwrap();
         old_id = id.to_owned();
-        assert_eq!(jobs.next().await.unwrap().body(), "new");
+        assert_eq!(jobs.recv().await.unwrap().body(), "new");
         assert!(matches!(subscribe().await, Err(Error::Refused(_))));
     }
     drop(connection);

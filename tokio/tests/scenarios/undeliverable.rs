@@ -54,8 +54,8 @@ async fn assert_worker_skips(jobs: usize, limit: Duration, configure: impl Fn(Co
         let worker = tokio::spawn(work(configure(relay.config())));
         for job in 0..jobs {
             let limit = if job == 0 { limit } else { limit.max(secs(210)) };
-            let moved = timeout(limit, failed.next()).await;
-            assert!(matches!(moved, Ok(Some(_))), "seed {seed}, job {job}");
+            let moved = timeout(limit, failed.recv()).await;
+            assert!(matches!(moved, Ok(Ok(_))), "seed {seed}, job {job}");
         }
         assert_eq!(timeout(secs(60), results.recv()).await.unwrap().unwrap().body(), "LAST");
         assert!(!worker.is_finished());

@@ -34,7 +34,7 @@ impl Reader {
         let mut context = Context::from_waker(&waker);
         let mut subscription = self.subscription.lock().unwrap();
         let mut count = 0;
-        while let Poll::Ready(Some(_)) = subscription.poll_next_unpin(&mut context) {
+        while let Poll::Ready(Some(Ok(_))) = subscription.poll_next_unpin(&mut context) {
             count += 1;
         }
         count
@@ -198,7 +198,7 @@ async fn read_in_a_task(client: &Client) -> mpsc::Receiver<()> {
     let mut subscription = subscribe(client).await;
     let (sender, taken) = mpsc::channel();
     tokio::spawn(async move {
-        while subscription.next().await.is_some() {
+        while subscription.recv().await.is_ok() {
             // The caller may have finished.
             let _ = sender.send(());
         }

@@ -189,7 +189,10 @@ async fn a_paused_reader_does_not_time_out_on_unread_pongs() {
     }
     assert_eq!(count_pings(&mut socket).await, 20);
     tokio::spawn(socket.count());
-    assert_eq!(within_a_second(messages.by_ref().take(sent).count()).await, sent);
+    assert_eq!(
+        within_a_second(messages.by_ref().map(Result::unwrap).take(sent).count()).await,
+        sent
+    );
     assert!(client.state().is_connected());
 }
 
@@ -203,7 +206,7 @@ async fn a_slowly_arriving_message_counts_as_input() {
             sleep(secs(5)).await;
             socket.get_mut().write_u8(byte).await.unwrap();
         }
-        assert_eq!(within_a_second(messages.next()).await.unwrap().body(), "body");
+        assert_eq!(within_a_second(messages.recv()).await.unwrap().body(), "body");
     }
 }
 

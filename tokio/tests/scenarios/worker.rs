@@ -35,7 +35,7 @@ pub(crate) struct Jobs {
 
 impl Jobs {
     pub(crate) async fn new(bodies: &[&'static str]) -> Self {
-        let broker = Broker::strict();
+        let broker = Broker::new();
         for body in bodies {
             broker.put(QUEUE, *body);
         }
@@ -82,8 +82,10 @@ impl Jobs {
         self.client.disconnect().await;
         let reader = self.broker.config().connect().await.unwrap();
         let left = reader.subscribe(queue).ack_on_take().await.unwrap().take_until(sleep(secs(1)));
-        let mut bodies: Vec<_> =
-            left.map(|job| String::from_utf8_lossy(job.body()).into_owned()).collect().await;
+        let mut bodies: Vec<_> = left
+            .map(|job| String::from_utf8_lossy(job.unwrap().body()).into_owned())
+            .collect()
+            .await;
         bodies.sort();
         bodies
     }

@@ -34,7 +34,7 @@ struct Reader {
 }
 
 pub(crate) async fn read_backlog(mut rng: Rng, violations: Violations) {
-    let broker = Broker::strict();
+    let broker = Broker::new();
     (0..JOB_COUNT).for_each(|_| broker.put(JOBS, vec![b'x'; JOB_LEN]));
     let network = Network::new(broker.clone(), rng.fork());
     // The reader's frames never block such a connection, and what is left in it at a cut can be parked.
@@ -72,7 +72,7 @@ pub(crate) async fn read_backlog(mut rng: Rng, violations: Violations) {
 impl Reader {
     /// Does one job. Returns `false` if there is none left.
     async fn work(&mut self) -> bool {
-        let Ok(Some(job)) = timeout(IDLE_TIME, self.jobs.next()).await else { return false };
+        let Ok(Ok(job)) = timeout(IDLE_TIME, self.jobs.recv()).await else { return false };
         self.taken += 1;
         // These calls can fail after a cut.
         drop(job.ack().await);

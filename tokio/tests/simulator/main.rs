@@ -81,7 +81,7 @@ fn simulate(seed: u64) -> Outcome {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_time().start_paused(true).build().unwrap();
     let _clock = runtime.enter();
-    let (mut rng, broker) = (Rng::with_seed(seed), Broker::strict());
+    let (mut rng, broker) = (Rng::with_seed(seed), Broker::new());
     broker.refuse(REFUSED);
     let mut run = Run {
         network: Network::new(broker.clone(), rng.fork()),
@@ -124,7 +124,7 @@ fn simulate(seed: u64) -> Outcome {
 
 async fn echo(client: Client) {
     let mut requests = client.subscribe(ECHO).ack_on_take().await.unwrap();
-    while let Some(request) = requests.next().await {
+    while let Ok(request) = requests.recv().await {
         drop(request.reply().unwrap().body(request.body().clone()).await);
     }
 }
@@ -204,8 +204,8 @@ impl Run {
         }
 
         let sent = timeout(IDLE_TIME, client.send("/queue/probe").into_future()).await;
-        let echo = timeout(IDLE_TIME, probe.next()).await;
-        let works = sent == Ok(Ok(())) && matches!(echo, Ok(Some(_)));
+        let echo = timeout(IDLE_TIME, probe.recv()).await;
+        let works = sent == Ok(Ok(())) && matches!(echo, Ok(Ok(_)));
         self.violations.check(works, "the client works when the network does", (sent, echo));
         drop(refused_later);
         let consumers = QUEUES.map(|queue| self.broker.consumers(queue));
@@ -291,7 +291,7 @@ impl Run {
         let mut accounted_for = self.reports.acknowledged.clone();
         for queue in QUEUES {
             let mut rest = reader.subscribe(queue).ack_on_take().await.unwrap();
-            while let Ok(Some(message)) = timeout(IDLE_TIME, rest.next()).await {
+            while let Ok(Ok(message)) = timeout(IDLE_TIME, rest.recv()).await {
                 let body = text(message.body());
                 let is_consumed = self.reports.consumed.contains(&body);
                 self.violations.check(!is_consumed, "a successful ACK consumes its message", &body);

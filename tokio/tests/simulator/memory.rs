@@ -131,7 +131,7 @@ fn buffers_are_freed_after_a_burst() {
             let subscribe = client.subscribe("/queue/a").ack_mode(AckMode::ClientIndividual);
             let jobs = jobs.insert(subscribe.prefetch(BURST).await.unwrap());
             for _ in 0..BURST {
-                jobs.next().await.unwrap().ack().await.unwrap();
+                jobs.recv().await.unwrap().ack().await.unwrap();
             }
             send(&client).await;
             rest().await;
@@ -157,7 +157,7 @@ fn large_messages_reuse_the_read_buffer() {
         let mut messages = runtime.block_on(subscribe.into_future()).unwrap();
         let mut receive_half = async || {
             for _ in 0..BURST / 2 {
-                assert_eq!(messages.next().await.unwrap().body().len(), body_len);
+                assert_eq!(messages.recv().await.unwrap().body().len(), body_len);
             }
         };
         // The subscription's buffer can fill up before its reader starts.

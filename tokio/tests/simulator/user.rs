@@ -310,8 +310,8 @@ impl User {
             return;
         };
         for _ in 0..self.rng.u8(1..20) {
-            let next = timeout(Duration::from_millis(50), subscription.next()).await;
-            let Ok(Some(message)) = next else { break };
+            let next = timeout(Duration::from_millis(50), subscription.recv()).await;
+            let Ok(Ok(message)) = next else { break };
             if mode == Mode::Default && self.rng.u8(..4) > 0 {
                 self.ack(&message).await;
             }
@@ -328,7 +328,8 @@ impl User {
         subscription.drain();
         let rest = timeout(RECEIPT_TIMEOUT, subscription.collect::<Vec<_>>()).await;
         self.violations.check(rest.is_ok(), "a drained subscription ends", self.name);
-        for message in rest.unwrap_or_default() {
+        // A subscription that had already ended yields its reason.
+        for message in rest.unwrap_or_default().into_iter().flatten() {
             let is_usable = !self.is_healthy || !message.is_stale();
             self.violations.check(is_usable, "a drained message can be acknowledged", &message);
             self.keep(message, mode);

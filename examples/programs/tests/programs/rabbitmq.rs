@@ -52,7 +52,7 @@ async fn tasks_client_publishes_ticks() {
     let mut ticks = client.subscribe("/topic/clock").await.unwrap();
     let address = address("STOMP_RABBITMQ").to_string();
     let _program = Program::start(env!("CARGO_BIN_EXE_tasks"), &address);
-    assert_eq!(timeout(LIMIT, ticks.next()).await.unwrap().unwrap().body(), "tick");
+    assert_eq!(timeout(LIMIT, ticks.recv()).await.unwrap().unwrap().body(), "tick");
 }
 
 #[tokio::test]
