@@ -6,10 +6,10 @@ use stomp_proto::Stats;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::ticket::{Ticket, Verdict};
 use crate::error::{CallError, Error};
+use crate::handoff::message_queue::{MessageQueue, ReceivedMessage};
+use crate::handoff::ticket::{Ticket, Verdict};
 use crate::profile::{OutgoingMessage, OwnedHeaders, Peer, SubscribeOptions};
-use crate::runtime::message_queue::{MessageQueue, ReceivedMessage};
 
 /// Identifies a call, a subscription or a transaction. Keys count up from 1 in the order of the calls.
 pub(crate) type Key = u64;
@@ -72,7 +72,7 @@ pub(crate) enum Operation {
         transaction: Key,
     },
     Flush {
-        /// How many [losses](crate::runtime::signals::Signals::losses) need not be reported to the caller.
+        /// How many [losses](crate::handoff::signals::Signals::losses) need not be reported to the caller.
         known_losses: u64,
         /// The stream offset up to which the session's output must be written. Set once all earlier
         /// calls have ended.

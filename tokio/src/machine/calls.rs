@@ -13,12 +13,12 @@ use super::ledger::Ledger;
 use super::replies::REPLY_QUEUE;
 use super::session::{Attempt, Queued, Session};
 use super::subscription::Life;
-use super::ticket::{Coverage, Custody};
 use super::{FirstReceipt, Machine, SHRINK_DELAY};
 use crate::error::{CallError, EndReason, Error};
+use crate::handoff::message_queue::{Bounds, MessageQueue};
+use crate::handoff::signals::Notice;
+use crate::handoff::ticket::{Coverage, Custody};
 use crate::profile::{Acking, KEPT_MESSAGES_WARNING, SubscribeOptions};
-use crate::runtime::message_queue::{Bounds, MessageQueue};
-use crate::runtime::signals::Notice;
 use crate::status::SubscriptionStatus;
 
 /// The result of a call. The caller gets it when this is dropped.

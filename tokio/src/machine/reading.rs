@@ -11,17 +11,20 @@
 //!
 //! The last row that applies counts. A flush counts as a call only while the transport is blocked.
 //!
-//! [`MessageQueue::is_full`]: crate::runtime::message_queue::MessageQueue::is_full
-//! [`MessageQueue::is_near_limit`]: crate::runtime::message_queue::MessageQueue::is_near_limit
-//! [`MessageQueue::pause_for_others`]: crate::runtime::message_queue::MessageQueue::pause_for_others
+//! [`MessageQueue::is_full`]: crate::handoff::message_queue::MessageQueue::is_full
+//! [`MessageQueue::is_near_limit`]: crate::handoff::message_queue::MessageQueue::is_near_limit
+//! [`MessageQueue::pause_for_others`]: crate::handoff::message_queue::MessageQueue::pause_for_others
 
 use std::collections::BTreeSet;
 
+use bytes::BytesMut;
 use tokio::time::Instant;
 
 use super::call::Key;
+use super::session::Session;
 use super::subscription::Subscriptions;
-use crate::runtime::message_queue::Pause;
+use super::{Machine, TransportState};
+use crate::handoff::message_queue::Pause;
 
 /// Whether the connection task takes the next frame.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,7 +41,7 @@ pub(crate) enum Reading {
 #[derive(Clone, Copy)]
 pub(super) enum Waiter {
     Nobody,
-    /// A resubscribe, a flush, or [catching up](super::Machine::catch_up).
+    /// A resubscribe, a flush, or [catching up](Machine::catch_up).
     Client,
     Reader,
 }
@@ -49,6 +52,54 @@ pub(super) struct FullQueues {
     at_capacity: BTreeSet<Key>,
     near_limit: BTreeSet<Key>,
     holding_back: BTreeSet<Key>,
+}
+
+impl Machine {
+    /// Decodes what has been read, including the chunks that were read ahead.
+    ///
+    /// A subscription that ends would otherwise treat messages that arrived long ago as in flight, and
+    /// a reader that polls without waiting would get none while another queue is full.
+    pub(crate) fn catch_up(
+        &mut self,
+        mut next_chunk: impl FnMut() -> Option<BytesMut>,
+        now: Instant,
+    ) {
+        loop {
+            self.take_events(Waiter::Client, now);
+            if self.is_paused() || self.close_reason.is_some() {
+                return;
+            }
+            let Some(session) = self.connection.session_mut() else { return };
+            let Some(chunk) = next_chunk() else { return };
+            session.protocol.receive(&chunk);
+        }
+    }
+
+    /// Decides whether to take the next frame. The table above summarizes the rules.
+    pub(super) fn decide_reading(&mut self, waiter: Waiter, now: Instant) -> Reading {
+        let Some(session) = self.connection.session() else { return Reading::On };
+        if session.transport == TransportState::Ending || self.has_waiting_call(session) {
+            return Reading::On;
+        }
+        let waiter = if self.signals.has_waiting_reader() {
+            Waiter::Reader
+        } else if self.ledger.resubscribes() > 0 || self.ledger.has_flushes() {
+            // The reader of a full queue may be waiting for the status `Active`. One that flushes is
+            // about to pause, and RabbitMQ closes a connection that is not read.
+            Waiter::Client
+        } else {
+            waiter
+        };
+        self.full_queues.decide(waiter, &self.subscriptions, now)
+    }
+
+    /// Returns whether a call of the application may need the broker's next frames to be read.
+    pub(super) fn has_waiting_call(&self, session: &Session) -> bool {
+        // A flush expects no frame, but a broker may stop reading until it can write.
+        let is_flush_blocked =
+            self.ledger.has_flushes() && session.transport == TransportState::Blocked;
+        self.ledger.has_calls() || is_flush_blocked || !self.replies.is_empty() || self.is_leaving()
+    }
 }
 
 impl FullQueues {

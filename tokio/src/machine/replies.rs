@@ -8,8 +8,8 @@ use tracing::warn;
 
 use super::call::Key;
 use crate::error::Error;
+use crate::handoff::message_queue::ReceivedMessage;
 use crate::profile::OutgoingMessage;
-use crate::runtime::message_queue::ReceivedMessage;
 
 /// The key of the subscription to the reply queue. It is the lowest, so its SUBSCRIBE precedes every request.
 pub(super) const REPLY_QUEUE: Key = 0;

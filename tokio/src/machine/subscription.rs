@@ -15,8 +15,8 @@ use super::replies::REPLY_QUEUE;
 use super::session::blame::TurnsTaken;
 use crate::backoff::Backoff;
 use crate::error::EndReason;
+use crate::handoff::message_queue::MessageQueue;
 use crate::profile::{SubscribeOptions, value_of};
-use crate::runtime::message_queue::MessageQueue;
 
 pub(super) struct Subscriptions {
     by_key: BTreeMap<Key, Subscription>,

@@ -7,7 +7,7 @@ use std::io;
 use bytes::BytesMut;
 use stomp_proto::Outbox;
 
-use super::message_queue::ReceivedMessage;
+use crate::handoff::message_queue::ReceivedMessage;
 use crate::transport::{Received, Transport};
 
 const CHUNK_LEN: usize = 16 << 10;

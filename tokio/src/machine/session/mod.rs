@@ -31,9 +31,9 @@ use self::transaction::{AckFrame, Transaction};
 use super::call::{Call, Key, Operation, Settlement};
 use super::reading::Reading;
 use super::subscription::Subscriptions;
-use super::ticket::Verdict;
 use super::{Progress, Settings, TransportState};
 use crate::error::CallError;
+use crate::handoff::ticket::Verdict;
 use crate::profile::{OutgoingMessage, Peer, value_of};
 
 /// A message that can expire is queued only while the outbox holds at most this many bytes, which

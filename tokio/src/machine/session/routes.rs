@@ -11,8 +11,8 @@ use super::acks::{AckStatus, Acks};
 use super::ids::EndedIds;
 use super::untaken::Untaken;
 use crate::error::CallError;
+use crate::handoff::ticket::Ticket;
 use crate::machine::call::{Key, Settlement};
-use crate::machine::ticket::Ticket;
 use crate::profile::SubscribeOptions;
 
 pub(super) struct Routes {

@@ -7,10 +7,10 @@ use super::Session;
 use super::frames::{Queued, with_headers};
 use super::routes::RouteState;
 use crate::error::CallError;
+use crate::handoff::message_queue::{MessageQueue, ReceivedMessage};
+use crate::handoff::ticket::TicketState;
 use crate::machine::call::Key;
-use crate::machine::ticket::TicketState;
 use crate::profile::{OwnedHeaders, is_safe_to_nack};
-use crate::runtime::message_queue::{MessageQueue, ReceivedMessage};
 
 impl Session {
     /// Queues the UNSUBSCRIBE of a call.

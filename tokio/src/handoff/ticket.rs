@@ -12,8 +12,8 @@ use futures_util::task::AtomicWaker;
 use stomp_proto::client::AckToken;
 use tracing::error;
 
+use super::signals::{Notice, Signals};
 use crate::error::EndReason;
-use crate::runtime::signals::{Notice, Signals};
 
 // A ticket's state and flags share one atomic, so that a message that is taken while it ends is
 // counted in `Custody::held` either twice or not at all.
@@ -122,7 +122,7 @@ impl Coverage {
 }
 
 impl Ticket {
-    pub(super) fn new(
+    pub(crate) fn new(
         custody: Arc<Custody>,
         session: u64,
         number: u64,
@@ -150,7 +150,7 @@ impl Ticket {
         }
     }
 
-    pub(super) fn end(&self, state: TicketState) {
+    pub(crate) fn end(&self, state: TicketState) {
         let before = self.bits.fetch_or(state as u8, AcqRel);
         debug_assert!(before & STATE_MASK == 0, "a message ends twice");
         if before & IS_REQUIRED != 0 {
@@ -296,20 +296,20 @@ impl Custody {
         self.drain();
     }
 
-    pub(super) fn is_ending(&self) -> bool {
+    pub(crate) fn is_ending(&self) -> bool {
         self.is_ending.load(Acquire)
     }
 
-    pub(super) fn is_abandoned(&self) -> bool {
+    pub(crate) fn is_abandoned(&self) -> bool {
         self.is_abandoned.load(Acquire)
     }
 
     /// Records that dropped messages have used up the prefetch. Returns whether that is new.
-    pub(super) fn is_first_stall(&self) -> bool {
+    pub(crate) fn is_first_stall(&self) -> bool {
         !self.has_stalled.swap(true, AcqRel)
     }
 
-    pub(super) fn set_in_transaction(&self, is_in_transaction: bool) {
+    pub(crate) fn set_in_transaction(&self, is_in_transaction: bool) {
         self.is_in_transaction.store(is_in_transaction, Release);
     }
 }
