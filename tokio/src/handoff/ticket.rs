@@ -162,12 +162,16 @@ impl Ticket {
     }
 
     /// Records that the application has taken the message in the default mode, and has to settle it.
-    pub(crate) fn require(&self, is_safe_to_nack: bool) {
-        let flags = if is_safe_to_nack { IS_REQUIRED | IS_SAFE_TO_NACK } else { IS_REQUIRED };
-        let before = self.bits.fetch_or(flags, AcqRel);
+    pub(crate) fn require(&self) {
+        let before = self.bits.fetch_or(IS_REQUIRED, AcqRel);
         if before & STATE_MASK == 0 {
             self.custody.held.fetch_add(1, AcqRel);
         }
+    }
+
+    /// Records that the message may get a NACK if it is never settled.
+    pub(crate) fn allow_nack(&self) {
+        self.bits.fetch_or(IS_SAFE_TO_NACK, AcqRel);
     }
 
     pub(crate) fn is_required(&self) -> bool {
