@@ -3,7 +3,7 @@
 
 Usage: benches/callgrind.py [--check | --update] [--simd] [JOB ...]
 
-Each job of benches/jobs runs twice, with N and 2N frames; the difference over N is what
+Each job of benches/jobs and benches/client runs twice, with N and 2N frames; the difference over N is what
 one frame costs, start-up left out. The counts do not depend on how busy the machine is, but on the
 compiler: benches/baseline.json names the one that its counts were made with.
 
@@ -37,14 +37,16 @@ LARGE_FRAMES = 8
 def main():
     options = arguments()
     go_home()
-    binary = build("instructions", ["--features", "simd"] if options.simd else [])
-    known = jobs(binary, options.simd)
+    binaries = [build("instructions", ["--features", "simd"] if options.simd else [])]
+    if not options.simd:
+        binaries.append(build("client_instructions", package="stomp-tokio-instructions"))
+    known = {job: binary for binary in binaries for job in jobs(binary, options.simd)}
     unknown = set(options.jobs) - set(known)
     if unknown:
         sys.exit(f"no such job: {', '.join(sorted(unknown))}")
     baseline = json.loads(BASELINE.read_text()) if BASELINE.exists() else {}
     counts = {}
-    for job in known:
+    for job, binary in known.items():
         if not options.jobs or job in options.jobs:
             counts[job] = count(binary, job)
             print(f"{job:42} {counts[job]:12,.1f}", flush=True)
