@@ -62,12 +62,12 @@ impl Script {
     }
 
     /// Checks that the worker returns job `a` and stops. Returns why it could not forward the job.
-    async fn stops(mut self) -> SendError {
+    async fn stops(mut self) -> Option<SendError> {
         let frames = "BEGIN NACK:a UNSUBSCRIBE:1 COMMIT DISCONNECT";
         assert_eq!(confirm_all(&mut self.worker).await, frames);
         match within_a_second(self.run).await.unwrap() {
-            Err(WorkerError::DeadLetter { job: Some(FAILURE), forward }) => forward,
-            result => panic!("{result:?}"),
+            Err(WorkerError::DeadLetter { job: Some(FAILURE), forward }) => Some(forward),
+            _ => None,
         }
     }
 }
@@ -181,7 +181,7 @@ async fn other_failed_precondition_proves_nothing() {
         let mut script = Script::with_jobs(&["a"]).await;
         let reason = format!("cannot declare queue '{name}': queue limit in vhost '/' is reached");
         refuse_letter(&mut script.accept().await, "a", &reason).await;
-        assert!(matches!(script.stops().await, SendError::Rejected { .. }));
+        assert!(matches!(script.stops().await, Some(SendError::Rejected { .. })));
     }
 }
 
@@ -192,7 +192,7 @@ async fn letter_survives_one_lost_connection_but_not_two() {
         expect_letter(&mut script.accept().await, FAILED, "a").await;
         if is_cut_twice {
             expect_letter(&mut script.accept().await, FAILED, "a").await;
-            assert!(matches!(script.stops().await, SendError::Unknown { .. }));
+            assert!(matches!(script.stops().await, Some(SendError::Unknown { .. })));
         } else {
             confirm_letter(&mut script.accept().await, FAILED, "a").await;
             assert_eq!(confirm_all(&mut script.worker).await, "ACK:a");
