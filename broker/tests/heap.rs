@@ -24,7 +24,7 @@ use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
 const MANUAL: &str = include_str!("../README.md");
-const LIMITS: Limits = Limits::SERVER;
+const LIMITS: Limits = Limits { max_transactions: 1024, ..Limits::SERVER };
 /// The values of `--max-transaction-frames` in the manual's table.
 const COLUMNS: [usize; 2] = [1024, 20_000];
 const MISSING: &str = "/exchange/x";
@@ -114,34 +114,39 @@ fn ordinary_batch(count: usize) -> String {
     begin(0) + &send(0, "", 200).repeat(count)
 }
 
-/// Fills as many transactions as the limit in bytes allows. A short header costs the most memory
-/// for its size, so every frame has as many as it may.
-fn worst_case(count: usize) -> String {
-    // RabbitMQ gets only the first of a repeated header, so those of the committed frames differ.
-    let letters = || ('!'..='~').filter(|letter| !matches!(letter, ':' | '\\'));
-    let names = letters().map(String::from).chain(letters().map(|letter| format!("a{letter}")));
-    let distinct: Vec<_> = names.take(LIMITS.max_headers - 2).map(|name| name + ":\n").collect();
-    let distinct = distinct.concat();
-    let repeated = "a:\n".repeat(LIMITS.max_headers - 2);
-
-    let mut free_len = LIMITS.max_transaction_len - count * send(0, &distinct, 0).len();
+/// Uses up the limit in bytes with other transactions, which stay open, before `committed`.
+///
+/// The shortest frames cost the most memory for their size. Each transaction has one more than a
+/// power of two, so half of its list is spare capacity.
+fn fill_before(committed: &str) -> String {
+    const FRAMES: usize = 513;
     let mut frames = String::new();
+    let mut free_len = LIMITS.max_transaction_len - committed.len();
     for transaction in 1..LIMITS.max_transactions {
-        let frame = send(transaction, &repeated, 0);
-        let fitting = count.min(free_len / frame.len());
-        free_len -= fitting * frame.len();
-        frames += &(begin(transaction) + &frame.repeat(fitting));
+        let frame = format!("SEND\ndestination:a\ntransaction:{transaction:x}\n\n\0");
+        // The limit counts a name of up to three bytes, and no NUL.
+        let Some(rest) = free_len.checked_sub(3 + FRAMES * (frame.len() - 1)) else { break };
+        free_len = rest;
+        frames += &(begin(transaction) + &frame.repeat(FRAMES));
     }
-    // COMMIT copies the bodies, so the remaining bytes cost the most there.
-    frames + &begin(0) + &send(0, &distinct, free_len / count).repeat(count)
+    frames + committed
 }
 
+fn worst_case_in_memory(count: usize) -> String {
+    fill_before(&(begin(0) + &send(0, "", 0).repeat(count)))
+}
+
+/// Converting a header for RabbitMQ costs even more, so each committed frame has as many as it may.
+///
 /// The peak comes when all frames have been converted, before the first is published. Publishing them
 /// would take minutes in an unoptimised build, so RabbitMQ is made to refuse the first.
-fn refused_worst_case(count: usize) -> String {
-    // The replacement has the same length.
-    let first = "/topic/h\ntransaction:0\n!:\n";
-    worst_case(count).replacen(first, &format!("{MISSING}\ntransaction:0\n"), 1)
+fn worst_case_with_rabbitmq(count: usize) -> String {
+    // RabbitMQ gets only the first of a repeated header, so they differ.
+    let letters = || ('!'..='~').filter(|letter| !matches!(letter, ':' | '\\'));
+    let names = letters().map(String::from).chain(letters().map(|letter| format!("a{letter}")));
+    let headers: Vec<_> = names.take(LIMITS.max_headers - 2).map(|name| name + ":\n").collect();
+    let committed = begin(0) + &send(0, &headers.concat(), 0).repeat(count);
+    fill_before(&committed.replacen("/topic/h", MISSING, 1))
 }
 
 fn memory() -> Memory {
@@ -186,7 +191,7 @@ fn heap_in_memory_is_as_the_manual_states() {
 
 #[test]
 fn worst_case_in_memory_is_as_the_manual_states() {
-    check_row("in memory, worst case", memory, worst_case);
+    check_row("in memory, worst case", memory, worst_case_in_memory);
 }
 
 #[test]
@@ -198,7 +203,7 @@ fn heap_with_rabbitmq_is_as_the_manual_states() {
 #[test]
 #[ignore = "needs RabbitMQ"]
 fn worst_case_with_rabbitmq_is_as_the_manual_states() {
-    check_row("`--amqp`, worst case", rabbitmq, refused_worst_case);
+    check_row("`--amqp`, worst case", rabbitmq, worst_case_with_rabbitmq);
 }
 
 #[test]

@@ -72,7 +72,8 @@ pub struct Limits {
     pub max_transactions: usize,
     /// The maximum number of frames that a server buffers for one transaction. Default: 1,024.
     pub max_transaction_frames: usize,
-    /// The maximum total size in bytes of a server session's open transactions. Default: 16 MiB.
+    /// The maximum total size in bytes of a server session's open transactions, which counts their
+    /// names and their frames. Default: 16 MiB.
     pub max_transaction_len: usize,
     /// The maximum number of receipts that a client can wait for at once. Default: 65,536.
     ///

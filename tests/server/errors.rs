@@ -203,7 +203,7 @@ fn invalid_header_is_an_error() {
 #[test]
 fn exceeding_a_limit_is_an_error() {
     use LimitKind::{Subscriptions, TransactionBytes, TransactionFrames, Transactions};
-    let cases: [(SetLimit, _, _, _, _); 10] = [
+    let cases: [(SetLimit, _, _, _, _); 11] = [
         (|limits| limits.max_subscriptions = 0, "", "SUBSCRIBE 1", Subscriptions, 0),
         (|limits| limits.max_transactions = 0, "", "BEGIN 1", Transactions, 0),
         (
@@ -223,21 +223,28 @@ fn exceeding_a_limit_is_an_error() {
             1,
         ),
         (|_| {}, &format!("BEGIN 1, SEND{}", " 1".repeat(1024)), "SEND 1", TransactionFrames, 1024),
-        (|limits| limits.max_transaction_len = 0, "BEGIN 1", "SEND 1", TransactionBytes, 0),
-        // A SEND has 50 bytes.
+        (|limits| limits.max_transaction_len = 1, "BEGIN 1", "SEND 1", TransactionBytes, 1),
         (
-            |limits| limits.max_transaction_len = 100,
+            |limits| limits.max_transaction_len = 4,
+            "BEGIN 1 abc, ABORT abc, BEGIN def",
+            "BEGIN 2",
+            TransactionBytes,
+            4,
+        ),
+        // A SEND has 50 bytes, and each of these names has one.
+        (
+            |limits| limits.max_transaction_len = 102,
             "BEGIN 1 2, SEND 1 2",
             "SEND 1",
             TransactionBytes,
-            100,
+            102,
         ),
         (
-            |limits| limits.max_transaction_len = 50,
+            |limits| limits.max_transaction_len = 52,
             "BEGIN 1 2, SEND 2, ABORT 2, SEND 1",
             "SEND 1",
             TransactionBytes,
-            50,
+            52,
         ),
     ];
     // Expands `"BEGIN 1 2"` to one BEGIN frame for each listed transaction.

@@ -9,8 +9,8 @@ pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
         name: "begins",
         action: "10,000 BEGIN",
-        expected: "ERROR more than 16 open transactions",
-        logged: "protocol error: limit exceeded: more than 16 open transactions",
+        expected: "ERROR more than 1024 open transactions",
+        logged: "protocol error: limit exceeded: more than 1024 open transactions",
         run: |target| {
             flood(target, 10_000, |out, number| write!(out, "BEGIN\ntransaction:{number}\n\n\0"))
         },

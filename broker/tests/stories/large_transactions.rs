@@ -1,4 +1,4 @@
-//! Transactions of more than 1,024 frames, which `--max-transaction-frames` allows.
+//! Many open transactions, and those of more than 1,024 frames, which `--max-transaction-frames` allows.
 
 #![cfg(unix)]
 
@@ -126,6 +126,42 @@ async fn limit_in_bytes_stays() {
     sender.close().await;
     let log = program.terminate();
     assert!(!log.contains("--max-transaction-frames"), "the option would not help: {log}");
+}
+
+#[tokio::test]
+async fn all_allowed_transactions_can_be_open_and_commit() {
+    let (program, address) = start(&[]).await;
+    let mut consumer = connect(address).await;
+    consumer.request(SUBSCRIBE).await;
+    let mut sender = connect(address).await;
+    let rename = |frames: &str, number| frames.replace(":t\n", &format!(":{number}\n"));
+    for number in 0..1024 {
+        sender.send(&rename(&format!("{BEGIN}{}", sends(number..number + 1)), number)).await;
+    }
+    // Committing them all would take seconds with RabbitMQ.
+    for number in 1000..1024 {
+        sender.request(&rename(COMMIT, number)).await;
+    }
+    expect_numbers(&mut consumer, 1000..1024).await;
+    sender.request(DISCONNECT).await;
+    expect_drained(consumer).await;
+    program.terminate();
+}
+
+#[tokio::test]
+async fn names_count_against_the_limit_in_bytes() {
+    let (program, address) = start(&[]).await;
+    let mut sender = connect(address).await;
+    let padding = "n".repeat((32 << 10) - 3);
+    for number in 0..512 {
+        sender.send(&format!("BEGIN\ntransaction:{number:03}{padding}\n\n\0")).await;
+    }
+    sender.request("SEND\ndestination:/topic/a\nreceipt:r\n\n\0").await;
+    sender.send(BEGIN).await;
+    let error = sender.receive().await;
+    assert_eq!(header(&error, "message"), Some("more than 16777216 bytes in transactions"));
+    sender.close().await;
+    program.terminate();
 }
 
 /// A producer that asks for no receipt can close its connection as soon as it has written COMMIT.

@@ -244,10 +244,10 @@ async fn untaken_messages_are_returned_where_the_broker_would_keep_them() {
 #[tokio::test(start_paused = true)]
 async fn returning_messages_stays_within_the_limit_of_open_transactions() {
     for (server, open, aborted, is_returned) in [
-        (STOMP_BROKER, 15, 0, true),
-        (STOMP_BROKER, 16, 0, false),
-        (STOMP_BROKER, 16, 1, true),
-        (RABBITMQ, 16, 0, true),
+        (STOMP_BROKER, 1023, 0, true),
+        (STOMP_BROKER, 1024, 0, false),
+        (STOMP_BROKER, 1024, 1, true),
+        (RABBITMQ, 1024, 0, true),
     ] {
         for is_dropped in [true, false] {
             let (client, _peer, mut connection) = start_as(config(), server).await;
@@ -276,8 +276,10 @@ async fn last_allowed_begin_waits_until_untaken_messages_are_returned() {
     let jobs =
         connection.confirm_subscribe(client.subscribe("/a").ack_on_take().prefetch(500)).await;
     let mut transactions = Vec::new();
-    for _ in 0..15 {
+    for _ in 0..1023 {
         transactions.push(client.begin().await.unwrap());
+        // So many frames would fill the pipe.
+        connection.frame().await;
     }
     for number in 0..500 {
         connection.deliver("1", &number.to_string()).await;
