@@ -154,10 +154,10 @@ fn memory() -> Memory {
 }
 
 fn rabbitmq() -> Amqp {
-    let amqp =
-        Amqp::new(&std::env::var("STOMP_BROKER_AMQP").unwrap()).unwrap().allow_anonymous(true);
-    // An unoptimised build on a busy machine can exceed the default timeout.
-    amqp.request_timeout(Duration::from_secs(600))
+    // An unoptimised build on a busy machine can exceed the default timeouts. While it converts the
+    // frames of a COMMIT, the runtime's only thread sends no heartbeat.
+    let uri = std::env::var("STOMP_BROKER_AMQP").unwrap() + "?heartbeat=60";
+    Amqp::new(&uri).unwrap().allow_anonymous(true).request_timeout(Duration::from_secs(600))
 }
 
 /// Compares the peak of the heap with a row of the manual's table, in MiB.

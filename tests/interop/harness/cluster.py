@@ -29,8 +29,7 @@ def check_cluster(folder: Path, ports: Ports) -> str:
     with ExitStack() as servers:
         rabbit = servers.enter_context(cluster(folder, ports, VIRTUAL_HOSTS))
         brokers = [
-            servers.enter_context(broker(node.folder.name, folder, ports, node.amqp, query="?heartbeat=10"))
-            for node in rabbit.nodes[:2]
+            servers.enter_context(broker(node.folder.name, folder, ports, node.amqp)) for node in rabbit.nodes[:2]
         ]
         control = ports.take()
         servers.enter_context(_serving_requests(control, rabbit.nodes))

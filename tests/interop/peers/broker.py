@@ -31,8 +31,8 @@ def build(what):
 
 
 @contextmanager
-def broker(backend, folder, ports, amqp=None, query=""):
-    """Starts a broker; with `amqp`, the port of a RabbitMQ, its queues are there. `query` ends the URI."""
+def broker(backend, folder, ports, amqp=None):
+    """Starts a broker; with `amqp`, the port of a RabbitMQ, its queues are there."""
     tcp, ws = ports.take(), ports.take()
     log = folder / f"broker-{backend}.log"
     command = [
@@ -42,7 +42,7 @@ def broker(backend, folder, ports, amqp=None, query=""):
         "--allow-origin", "*",
     ]
     if amqp:
-        command += ["--amqp", f"amqp://guest:guest@127.0.0.1:{amqp}/%2f{query}"]
+        command += ["--amqp", f"amqp://guest:guest@127.0.0.1:{amqp}/%2f"]
 
     def is_ready():
         """It says so of each socket."""
