@@ -8,7 +8,7 @@ use core::time::Duration;
 use std::sync::Mutex;
 
 use allocation_counter::measure;
-use stomp_tokio::{Client, Config, HeartBeat, Subscription};
+use stomp_tokio::{Client, Config, EndReason, HeartBeat, Subscription};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
@@ -68,13 +68,18 @@ impl Topics {
         tokio::spawn(async move { quiet.recv().await });
     }
 
-    /// Sends to the subscriptions in turn until the client stops reading.
+    /// Returns the next message, which is for the subscriptions in turn.
+    fn message(&self) -> Vec<u8> {
+        let id = self.sent % self.feeds.len() + 1;
+        let head = format!("subscription:{id}\nmessage-id:1\ndestination:/topic/a");
+        format!("MESSAGE\n{head}\n\n{}\0", "x".repeat(BODY_LEN)).into_bytes()
+    }
+
+    /// Sends messages until the client stops reading.
     async fn flood(&mut self) {
         loop {
             if self.rest.is_empty() {
-                let id = self.sent % self.feeds.len() + 1;
-                let head = format!("subscription:{id}\nmessage-id:1\ndestination:/topic/a");
-                self.rest = format!("MESSAGE\n{head}\n\n{}\0", "x".repeat(BODY_LEN)).into_bytes();
+                self.rest = self.message();
             }
             let Ok(len) = timeout(WRITE_TIMEOUT, self.connection.write(&self.rest)).await else {
                 return;
@@ -82,6 +87,22 @@ impl Topics {
             self.rest.drain(..len.unwrap());
             self.sent += usize::from(self.rest.is_empty());
             assert!(self.sent < 200_000, "the client never stops reading");
+        }
+    }
+
+    /// Sends messages ahead of the receipt of a SEND, until every subscription has overflowed. That
+    /// takes fewer than `limit` bytes for each.
+    async fn flood_while_a_send_waits(&mut self, limit: usize) {
+        let _receipt = self.client.send("/queue/a").receipt(true).start().await;
+        skip_frame(&mut self.connection).await;
+        while self.feeds.iter().any(|feed| feed.end_reason().is_none()) {
+            assert!(self.sent * BODY_LEN < self.feeds.len() * limit, "the limit has no effect");
+            let message = self.message();
+            self.connection.write_all(&message).await.unwrap();
+            self.sent += 1;
+        }
+        for feed in &self.feeds {
+            assert!(matches!(feed.end_reason(), Some(EndReason::Overflow { .. })));
         }
     }
 
@@ -133,6 +154,34 @@ fn slow_subscriptions_share_one_bound_on_the_heap() {
             assert!((limit / 3..bound).contains(&peak), "{peak} bytes, bound {bound}");
         }
     }
+}
+
+/// The client cannot pause while a call waits, so each subscription can reach its own limit.
+fn check_heap_while_a_send_waits(limit: usize) {
+    for count in [1, 10] {
+        let runtime = runtime();
+        let heap = measure(|| {
+            runtime.block_on(async {
+                Topics::subscribe(count, limit).await.flood_while_a_send_waits(limit).await;
+            });
+        });
+        let peak = usize::try_from(heap.bytes_max).unwrap();
+        println!("{count} subscriptions, waiting send: {} KiB", peak >> 10);
+        // The limit does not count a queue's spare capacity.
+        let bound = CLIENT_LEN + count * (SUBSCRIPTION_LEN + limit + limit / 8);
+        assert!((count * limit..bound).contains(&peak), "{peak} bytes, bound {bound}");
+    }
+}
+
+#[test]
+fn waiting_send_lets_each_subscription_reach_a_small_limit() {
+    check_heap_while_a_send_waits(SMALL_LIMIT);
+}
+
+#[test]
+#[ignore = "takes 700 MiB"]
+fn waiting_send_lets_each_subscription_reach_the_default_limit() {
+    check_heap_while_a_send_waits(DEFAULT_LIMIT);
 }
 
 #[test]
