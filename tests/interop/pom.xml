@@ -11,9 +11,10 @@
 
   <properties>
     <!-- INTEROP_ACTIVEMQ, INTEROP_ARTEMIS and so on override these. -->
-    <activemq.version>6.2.8</activemq.version>
-    <artemis.version>2.57.0</artemis.version>
-    <!-- This must be the Jetty that the ActiveMQ above is built with. -->
+    <activemq.version>6.4.1</activemq.version>
+    <activemq-websocket.version>6.2.8</activemq-websocket.version>
+    <artemis.version>2.58.0</artemis.version>
+    <!-- This must be the Jetty that the ActiveMQ of `activemq-websocket` is built with. -->
     <jetty.version>11.0.26</jetty.version>
     <kotlin.version>2.4.21</kotlin.version>
     <krossbow.version>9.3.0</krossbow.version>
@@ -55,8 +56,12 @@
       </dependencies>
     </profile>
 
+    <!-- Adds the WebSocket transport to the profile `activemq`, and selects the version for it. -->
     <profile>
       <id>activemq-websocket</id>
+      <properties>
+        <activemq.version>${activemq-websocket.version}</activemq.version>
+      </properties>
       <dependencies>
         <dependency>
           <groupId>org.apache.activemq</groupId>

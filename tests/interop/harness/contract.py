@@ -15,7 +15,7 @@ from harness import place
 from harness.ports import Ports
 from harness.process import ProcessError, output_of, running
 from harness.shortest import orders_across_restart
-from peers.activemq import ActiveMq, activemq
+from peers.activemq import ActiveMq, activemq, activemq_websocket
 from peers.artemis import artemis
 from peers.broker import broker
 from peers.rabbitmq import RabbitMq, rabbitmq
@@ -28,7 +28,8 @@ TIMEOUT = 900
 KILL_REQUEST = "kill the broker"
 # Single tests read these variables, and fail without them.
 AUXILIARY = (
-    "SSL_CERT_FILE", "STOMP_ARTEMIS_JMS", "STOMP_ARTEMIS_MULTICAST", "STOMP_RABBITMQCTL", "STOMP_SPRING_UNSAFE_ORDER"
+    "SSL_CERT_FILE", "STOMP_ACTIVEMQ_WS_TCP", "STOMP_ARTEMIS_JMS", "STOMP_ARTEMIS_MULTICAST", "STOMP_RABBITMQCTL",
+    "STOMP_SPRING_UNSAFE_ORDER",
 )
 LONG_WAITS = "keeps_session"
 
@@ -43,17 +44,20 @@ def websocket_url(port: int) -> str:
 
 @contextmanager
 def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, gateway: int) -> Iterator[dict[str, str]]:
-    """Starts Spring and Artemis. Yields the environment variables that name all servers."""
+    """Starts Spring, Artemis and ActiveMQ's WebSocket. Yields the environment variables that name all servers."""
     with (
+        activemq_websocket(folder, ports) as older,
         artemis(folder, ports) as acceptors,
         # Boot then supplies an executor, which must not replace the one that keeps the order.
         spring(folder, ports.take(), **{"spring.task.execution.mode": "force"}) as simple,
         spring(folder, ports.take(), **{"unsafe-order": "true"}) as unsafe_order,
         spring(folder, ports.take(), relay=rabbit.tcp) as relay,
     ):
-        urls = {
+        yield {
             "SSL_CERT_FILE": str(rabbit.certificates.authority),
             "STOMP_ACTIVEMQ": stomp_url(classic.tcp),
+            "STOMP_ACTIVEMQ_WS": websocket_url(older.ws),
+            "STOMP_ACTIVEMQ_WS_TCP": stomp_url(older.tcp),
             "STOMP_ARTEMIS": stomp_url(acceptors.prefixed),
             "STOMP_ARTEMIS_JMS": stomp_url(acceptors.jms),
             "STOMP_ARTEMIS_MULTICAST": stomp_url(acceptors.stock),
@@ -68,9 +72,6 @@ def servers(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, gat
             "STOMP_SPRING_RELAY": relay,
             "STOMP_SPRING_UNSAFE_ORDER": unsafe_order,
         }
-        if classic.ws:
-            urls["STOMP_ACTIVEMQ_WS"] = websocket_url(classic.ws)
-        yield urls
 
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> None:

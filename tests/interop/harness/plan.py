@@ -23,7 +23,7 @@ from harness.tls import check_tls
 from harness.topic_exchange import check_topic_exchange
 from harness.worker import check_worker
 from peers import install
-from peers.activemq import activemq, install_activemq
+from peers.activemq import activemq, install_activemq, install_activemq_websocket
 from peers.artemis import install_artemis
 from peers.broker import broker, build
 from peers.maven import maven_packages
@@ -78,6 +78,7 @@ class Run:
         install.apt(sorted(packages), may_install)
         install_rabbitmq()
         install_activemq()
+        install_activemq_websocket()
         install_artemis()
         build_spring()
         if any(client.name == "krossbow" for client in clients):

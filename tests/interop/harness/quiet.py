@@ -7,7 +7,7 @@ from pathlib import Path
 from harness.contract import SUITE, TIMEOUT, stomp_url, websocket_url
 from harness.ports import Ports
 from harness.process import ProcessError, output_of
-from peers.activemq import ActiveMq
+from peers.activemq import ActiveMq, activemq_websocket
 from peers.artemis import artemis
 from peers.broker import Broker
 from peers.haproxy import haproxy
@@ -16,14 +16,13 @@ from peers.spring import spring
 
 
 def check_quiet(folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, broker: Broker) -> None:
-    """Starts Artemis, Spring and the proxies, and checks that no idle session ends."""
+    """Starts Artemis, Spring, ActiveMQ's WebSocket and the proxies, and checks that no idle session ends."""
     simple, relay = ports.take(), ports.take()
     # The names are those of `Server::title` in the contract suite.
     tcp = {"RabbitMQ": rabbit.tcp, "ActiveMQ": classic.tcp, "stomp-broker": broker.tcp}
     websocket = {"RabbitMQ": rabbit.ws, "Spring": simple, "Spring relay": relay, "stomp-broker": broker.ws}
-    if classic.ws:
-        websocket["ActiveMQ"] = classic.ws
     with ExitStack() as servers:
+        websocket["ActiveMQ"] = servers.enter_context(activemq_websocket(folder, ports)).ws
         tcp["Artemis"] = websocket["Artemis"] = servers.enter_context(artemis(folder, ports)).prefixed
         routes = [f"{server},TCP,{stomp_url(port)}" for server, port in tcp.items()]
         servers.enter_context(spring(folder, simple))

@@ -1,19 +1,19 @@
 """ActiveMQ Classic with its STOMP and WebSocket transports."""
 
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from harness import place
+from harness.ports import Ports
 from harness.process import running
 from peers import maven
 
-VERSION = maven.version("activemq")
-# The Jetty of `pom.xml` fits only that file's ActiveMQ, so another version runs without WebSocket.
-HAS_WEBSOCKET = VERSION == maven.pinned_version("activemq")
-JARS = maven.Jars(
-    ("activemq", "activemq-websocket") if HAS_WEBSOCKET else ("activemq",), ("activemq", "jetty", "slf4j")
-)
+JARS = maven.Jars(("activemq",), ("activemq", "slf4j"))
+# An older version, which is used only for its WebSocket.
+WEBSOCKET_JARS = maven.Jars(("activemq", "activemq-websocket"), ("activemq-websocket", "jetty", "slf4j"))
+SOURCE = Path(__file__).parent / "activemq_app" / "ActiveMq.java"
 
 
 @dataclass(frozen=True)
@@ -22,7 +22,6 @@ class ActiveMq:
 
     name: str
     tcp: int
-    ws: int | None
     pid: int
     kind: str = "activemq"
 
@@ -30,26 +29,51 @@ class ActiveMq:
         return self.tcp
 
 
-def install_activemq():
+@dataclass(frozen=True)
+class ActiveMqWebSocket:
+    """The ports of a broker with a WebSocket that is ready."""
+
+    tcp: int
+    ws: int
+
+
+def install_activemq() -> None:
     """Builds the broker, and the story of its client."""
-    JARS.compile_java(Path(__file__).parent / "activemq_app" / "ActiveMq.java", place.CLIENTS / "java" / "Story.java")
+    JARS.compile_java(SOURCE, place.CLIENTS / "java" / "Story.java")
+
+
+def install_activemq_websocket() -> None:
+    WEBSOCKET_JARS.compile_java(SOURCE)
 
 
 @contextmanager
-def activemq(folder, ports, heap="256m", in_memory=False):
-    """Starts a broker with its data in `folder`. With `in_memory`, it has no store, topic policy or WebSocket."""
-    base = folder / "activemq"
-    base.mkdir(exist_ok=True)
-    log = base / "out.log"
-    tcp, ws = ports.take(), None
+def activemq(folder: Path, ports: Ports, heap: str = "256m", in_memory: bool = False) -> Iterator[ActiveMq]:
+    """Starts a broker with its data in `folder`. With `in_memory`, it has no store or topic policy."""
+    base, tcp = folder / "activemq", ports.take()
     if in_memory:
         # The benchmark measures this one, so it keeps the optimising compiler.
-        java = ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", f"-Djava.io.tmpdir={base}", "-cp", JARS.class_path]
-        command = [*java, "ActiveMq", f"stomp://127.0.0.1:{tcp}?transport.closeAsync=false"]
+        java = ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", "-cp", JARS.class_path]
+        connector = f"stomp://127.0.0.1:{tcp}?transport.closeAsync=false"
     else:
-        command = [*JARS.java(heap), f"-Djava.io.tmpdir={base}", f"-Ddata={base}", "ActiveMq", f"stomp://127.0.0.1:{tcp}"]
-        if HAS_WEBSOCKET:
-            ws = ports.take()
-            command.append(f"ws://127.0.0.1:{ws}")
+        java = [*JARS.java(heap), f"-Ddata={base}"]
+        connector = f"stomp://127.0.0.1:{tcp}"
+    with _serving(java, base, connector) as pid:
+        yield ActiveMq(f"ActiveMQ {maven.version('activemq')}", tcp, pid)
+
+
+@contextmanager
+def activemq_websocket(folder: Path, ports: Ports) -> Iterator[ActiveMqWebSocket]:
+    """Starts a broker of the version that has the WebSocket transport, with its data in `folder`."""
+    base, tcp, ws = folder / "activemq-websocket", ports.take(), ports.take()
+    java = [*WEBSOCKET_JARS.java(), f"-Ddata={base}"]
+    with _serving(java, base, f"stomp://127.0.0.1:{tcp}", f"ws://127.0.0.1:{ws}"):
+        yield ActiveMqWebSocket(tcp, ws)
+
+
+@contextmanager
+def _serving(java: list[str], base: Path, *connectors: str) -> Iterator[int]:
+    base.mkdir(exist_ok=True)
+    log = base / "out.log"
+    command = [*java, f"-Djava.io.tmpdir={base}", "ActiveMq", *connectors]
     with running(command, log, lambda: "server started" in log.read_text(errors="replace"), timeout=180) as pid:
-        yield ActiveMq(f"ActiveMQ {VERSION}", tcp, ws, pid)
+        yield pid

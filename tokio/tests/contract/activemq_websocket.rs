@@ -20,8 +20,14 @@ fn only_over_tcp(server: Server) -> Support {
     }
 }
 
-async fn tcp_client() -> Client {
-    Config::new(ActiveMq.url().unwrap().parse().unwrap()).connect().await.unwrap()
+/// Connects to the fixture's broker over TCP. `STOMP_ACTIVEMQ_WS_TCP` is needed only if the WebSocket
+/// belongs to another broker than `STOMP_ACTIVEMQ`.
+async fn tcp_client(f: &Fixture) -> Client {
+    let url = match std::env::var("STOMP_ACTIVEMQ_WS_TCP") {
+        Ok(url) if f.transport == Transport::WebSocket => url,
+        _ => ActiveMq.url().unwrap(),
+    };
+    Config::new(url.parse().unwrap()).connect().await.unwrap()
 }
 
 async fn ensure_first_body(f: &Fixture, reader: &Client, body: &[u8]) -> Verdict {
@@ -39,9 +45,9 @@ fn binary_send_is_stored_over_tcp_and_refused_over_websocket() {
         client.send(&f.queue).body("text").await.unwrap();
         if f.transport == Transport::WebSocket {
             assert_eq!(result, Err(SendError::Undeliverable(Undeliverable::BinaryOverWebSocket)));
-            return ensure_first_body(f, &tcp_client().await, b"text").await;
+            return ensure_first_body(f, &tcp_client(f).await, b"text").await;
         }
-        ensure_first_body(f, &tcp_client().await, BODIES[0]).await
+        ensure_first_body(f, &tcp_client(f).await, BODIES[0]).await
     });
 }
 
@@ -50,7 +56,7 @@ fn binary_send_is_stored_over_tcp_and_refused_over_websocket() {
 fn binary_message_is_readable_only_over_tcp() {
     for body in BODIES {
         run(only_over_tcp, async |f| {
-            tcp_client().await.send(&f.queue).body(body).await.unwrap();
+            tcp_client(f).await.send(&f.queue).body(body).await.unwrap();
             let reader = f.config().receipts(false).connect().await.unwrap();
             ensure_first_body(f, &reader, body).await
         });

@@ -1,19 +1,19 @@
 //! Checks the pitfalls and the advice for Artemis.
 
 use stomp_proto::Version;
-use stomp_tokio::{Client, Config, ContentLength, Subscription};
+use stomp_tokio::{Client, Config, ContentLength, SendError, Subscription};
 use tokio::time::{sleep, timeout};
 
 use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message};
 use crate::network::{Network, Upstream};
 use crate::raw::{Answer, RawSession};
-use crate::runner::run_over_tcp;
+use crate::runner::{run_only, run_over_tcp};
 use crate::server::Server::Artemis;
 use crate::server::socket_address;
 
 /// An acceptor without prefixes.
 const STOCK: &str = "STOMP_ARTEMIS_MULTICAST";
-/// An acceptor whose prefixes include the schemes of JMS.
+/// An acceptor whose prefixes include the schemes of JMS, and whose frame limits are raised.
 const JMS: &str = "STOMP_ARTEMIS_JMS";
 
 fn acceptor(variable: &str) -> Network {
@@ -113,6 +113,37 @@ fn any_frame_that_names_the_queue_of_a_topic_as_anycast_breaks_the_topic() {
             ensure(answer == expected, &head, answer)
         });
     }
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS, 2.58 or later"]
+fn send_above_the_frame_limit_is_rejected_with_its_cause() {
+    const LIMIT: usize = 1 << 20;
+    run_only(&[Artemis], async |f| {
+        let client = f.direct_client().await;
+        f.confirm(client.send(&f.results).body(vec![b'x'; LIMIT - 1024])).await?;
+        let result = client.send(&f.queue).body(vec![b'x'; LIMIT]).await;
+        let names_cause = matches!(&result, Err(error @ SendError::Rejected { .. })
+            if error.to_string().contains("AMQ339042"));
+        ensure(names_cause, "the cause is not named", result)?;
+        f.confirm(client.send(&f.queue).body("0")).await?;
+        f.disconnect_and_expect(&client, [0]).await
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS_MULTICAST and STOMP_ARTEMIS_JMS, 2.58 or later"]
+fn acceptor_can_raise_both_frame_limits() {
+    run_over_tcp(&[Artemis], async |f| {
+        let connect = async |variable| {
+            let config = Config::new(std::env::var(variable).unwrap().parse().unwrap());
+            config.header("token", "x".repeat(5000)).connect().await
+        };
+        let refusal = connect(STOCK).await.unwrap_err().to_string();
+        ensure(refusal.contains("AMQ339042"), "the cause is not named", refusal)?;
+        let client = connect(JMS).await.unwrap();
+        f.confirm(client.send(&f.queue).body(vec![b'x'; 2 << 20])).await
+    });
 }
 
 /// Creates the reply queue of a JMS requester, and returns a session that reads it.

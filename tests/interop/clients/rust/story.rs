@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::thread;
 
 use stomp_proto::Version;
-use stomp_proto::client::{AckMode, EndTransaction, SendRequest};
+use stomp_proto::client::{AckMode, EndTransaction, SendRequest, SubscribeRequest};
 
 use super::peer::Peer;
 use super::{Outcome, Settings, ok, unsupported};
@@ -45,11 +45,14 @@ fn nack(peer: &mut Peer, settings: &Settings) -> Outcome<()> {
         return unsupported("nack", "ActiveMQ has no NACK in 1.0");
     }
     let request = SendRequest::new(&settings.queue).header("persistent", "true");
-    peer.send(request.body("again"))?;
+    peer.send(request.header("story", &settings.queue).body("again"))?;
     let message = peer.message(b"again")?;
     peer.nack(&message)?;
     if settings.is_activemq {
-        let dead = peer.subscribe(DEAD_LETTERS, AckMode::ClientIndividual)?;
+        // The stories of other versions run at the same time, and share this queue.
+        let selector = format!("story = '{}'", settings.queue);
+        let request = SubscribeRequest::new(DEAD_LETTERS, AckMode::ClientIndividual);
+        let dead = peer.session().subscribe(&request.header("selector", &selector))?;
         let message = peer.message(b"again")?;
         peer.ack(&message)?;
         peer.unsubscribe(dead)?;

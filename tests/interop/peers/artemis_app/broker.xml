@@ -16,8 +16,8 @@
       <acceptor name="stock">tcp://127.0.0.1:${port.stock}?tcpSendBufferSize=1048576;tcpReceiveBufferSize=1048576;protocols=STOMP;useEpoll=true</acceptor>
       <!-- The tests with raw frames need /queue/ and /topic/ to mean what they do on the other servers. -->
       <acceptor name="prefixed">tcp://127.0.0.1:${port.prefixed}?tcpSendBufferSize=1048576;tcpReceiveBufferSize=1048576;protocols=STOMP;useEpoll=true;anycastPrefix=/queue/;multicastPrefix=/topic/</acceptor>
-      <!-- An operator can also make the schemes of JMS prefixes. -->
-      <acceptor name="jms">tcp://127.0.0.1:${port.jms}?protocols=STOMP;anycastPrefix=/queue/,queue://,temp-queue://;multicastPrefix=/topic/,topic://,temp-topic://</acceptor>
+      <!-- An operator can also make the schemes of JMS prefixes, and allow larger frames. -->
+      <acceptor name="jms">tcp://127.0.0.1:${port.jms}?protocols=STOMP;stompMaxFrameSize=4194304;stompInitialMaxFrameSize=16384;anycastPrefix=/queue/,queue://,temp-queue://;multicastPrefix=/topic/,topic://,temp-topic://</acceptor>
     </acceptors>
 
     <security-settings>
