@@ -178,11 +178,6 @@ impl Ticket {
         self.bits.load(Acquire) & IS_REQUIRED != 0
     }
 
-    /// Returns the argument of [`require`](Self::require), or `false` in another mode.
-    pub(crate) fn is_safe_to_nack(&self) -> bool {
-        self.bits.load(Acquire) & IS_SAFE_TO_NACK != 0
-    }
-
     /// Returns whether the session has ended before the message was settled, and its queue lasts.
     pub(crate) fn is_superseded(&self) -> bool {
         // With `ack_on_take`, the stale messages of a topic are discarded too.
