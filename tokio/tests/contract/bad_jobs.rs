@@ -343,6 +343,15 @@ pub(crate) async fn dead_letters_can_be_sent_back(f: &Fixture) -> Verdict {
     run.ends_with_dead([]).await
 }
 
+/// A topic without subscribers would confirm the job and discard it.
+pub(crate) async fn dead_letter_of_a_topic_is_not_sent_back(f: &Fixture) -> Verdict {
+    let client = f.client().await;
+    f.confirm(client.send(&f.queue).header("error-source", "/topic/nobody").body("0")).await?;
+    let result = replay::replay(&client, &f.queue).await;
+    ensure(result.is_err(), "the letter was sent back", result)?;
+    f.disconnect_and_expect(&client, [0]).await
+}
+
 #[test]
 #[ignore = "needs STOMP_RABBITMQ"]
 fn jobs_of_a_crashing_worker_become_dead_letters_before_a_quorum_queue_deletes_them() {
