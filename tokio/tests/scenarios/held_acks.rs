@@ -311,12 +311,19 @@ async fn only_the_default_modes_ack_follows_the_commit_on_activemq() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn default_modes_ack_follows_commit_at_once_on_activemq_without_receipts() {
+async fn default_modes_ack_waits_for_the_commit_on_activemq_without_receipts_too() {
     let (client, _peer, mut connection) = start_as(config().receipts(false), ACTIVEMQ).await;
     let mut jobs = client.subscribe("/queue/a").await.unwrap();
     connection.deliver("1", "job").await;
     let transaction = client.begin().await.unwrap();
     transaction.ack(&jobs.recv().await.unwrap()).await.unwrap();
-    within_a_second(transaction.commit()).await.unwrap();
-    assert_eq!(confirm_all(&mut connection).await, "SUBSCRIBE:1 BEGIN COMMIT ACK:job");
+    assert_eq!(confirm_all(&mut connection).await, "SUBSCRIBE:1 BEGIN");
+
+    let mut commit = pin!(transaction.commit());
+    assert_pending(&mut commit).await;
+    let frame = connection.frame().await;
+    assert!(frame.starts_with("COMMIT") && connection.frame().await.is_empty());
+    answer(&mut connection, &frame, "RECEIPT").await;
+    assert_eq!(confirm_all(&mut connection).await, "ACK:job");
+    assert_eq!(within_a_second(commit).await, Ok(()));
 }
