@@ -342,7 +342,7 @@ async fn waiting_goes_on_after_a_cut_inside_connected_but_not_after_an_invalid_o
     for len in 0..connected.len() {
         let (config, mut peer) = Peer::attach(config().wait_for_broker(true));
         let (client, _connection) = tokio::join!(config.connect(), async {
-            peer.answer(&connected[..len]).await;
+            peer.answer(connected.split_at(len).0).await;
             peer.accept().await
         });
         assert!(client.is_ok(), "{len} bytes: {client:?}");

@@ -157,6 +157,7 @@ fn slow_subscriptions_share_one_bound_on_the_heap() {
 }
 
 /// The client cannot pause while a call waits, so each subscription can reach its own limit.
+#[expect(clippy::print_stdout, reason = "SECURITY.md quotes these figures")]
 fn check_heap_while_a_send_waits(limit: usize) {
     for count in [1, 10] {
         let runtime = runtime();
