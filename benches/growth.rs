@@ -22,6 +22,7 @@ mod sessions;
 extern crate alloc;
 
 use alloc::collections::VecDeque;
+use core::assert_matches;
 use core::hint::black_box;
 use core::time::Duration;
 use std::time::Instant;
@@ -213,7 +214,7 @@ fn idling(connections: usize) -> Round {
             let Io::Wait { deadline: Some(due), .. } = session.poll_io(now) else {
                 panic!("heart-beats were negotiated")
             };
-            assert!(matches!(session.poll_io(due), Io::Wait { write: true, .. }));
+            assert_matches!(session.poll_io(due), Io::Wait { write: true, .. });
             assert!(session.poll_event(due).is_none());
             let outbox = session.outbox();
             let len = outbox.remaining();

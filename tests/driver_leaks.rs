@@ -4,6 +4,7 @@
 
 #![cfg(test)]
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::mpsc;
@@ -122,7 +123,7 @@ fn parts_keep_the_connection_open() {
     assert!(read_frame(&mut far).unwrap().starts_with("SEND\n"));
     far.write_all(b"ERROR\n\n\0").unwrap();
     let event = driver.next_event();
-    assert!(matches!(event, Some(client::Event::Closed(CloseReason::Error { .. }))), "{event:?}");
+    assert_matches!(event, Some(client::Event::Closed(CloseReason::Error { .. })));
 }
 
 fn connected_client() -> (Driver<Client>, TcpStream) {
@@ -131,7 +132,7 @@ fn connected_client() -> (Driver<Client>, TcpStream) {
     let mut driver = Driver::new(client, near).unwrap();
     driver.flush().unwrap();
     play(&mut far, SessionStage::Connected).unwrap();
-    assert!(matches!(driver.next_event(), Some(client::Event::Connected(_))));
+    assert_matches!(driver.next_event(), Some(client::Event::Connected(_)));
     (driver, far)
 }
 

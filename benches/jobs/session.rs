@@ -1,5 +1,6 @@
 //! Jobs for client and server sessions.
 
+use core::assert_matches;
 use core::hint::black_box;
 use core::time::Duration;
 
@@ -183,7 +184,7 @@ fn settle_one(unacknowledged: u64) -> impl FnMut() {
         let slot = tag % unacknowledged;
         tag += 1;
         server.receive(format!("ACK\nid:0123456789ab-a{tag}-{slot}\n\n\0").as_bytes());
-        assert!(matches!(server.poll_event(Duration::ZERO), Some(Event::Ack { .. })));
+        assert_matches!(server.poll_event(Duration::ZERO), Some(Event::Ack { .. }));
         deliver(&mut server, subscription, 1);
     }
 }
@@ -201,7 +202,7 @@ fn settle_during_transaction(held: u64) -> impl FnMut() {
         tag += 1;
         deliver(&mut server, subscription, 1);
         server.receive(format!("ACK\nid:0123456789ab-a{tag}-{held}\n\n\0").as_bytes());
-        assert!(matches!(server.poll_event(Duration::ZERO), Some(Event::Ack { .. })));
+        assert_matches!(server.poll_event(Duration::ZERO), Some(Event::Ack { .. }));
     }
 }
 

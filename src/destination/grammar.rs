@@ -334,6 +334,7 @@ fn hex_digit(byte: u8) -> Option<u8> {
 mod tests {
     use alloc::format;
     use alloc::string::{String, ToString};
+    use core::assert_matches;
 
     use proptest::prelude::*;
 
@@ -431,10 +432,7 @@ mod tests {
     fn a_name_without_escapes_is_not_copied() {
         for (encoding, name) in [(PercentEncoding::Slash, "a%2f%"), (PercentEncoding::Bytes, "a.b")]
         {
-            assert!(
-                matches!(encoding.decode(name), Some(Cow::Borrowed(it)) if it == name),
-                "{name}"
-            );
+            assert_matches!(encoding.decode(name), Some(Cow::Borrowed(it)) if it == name, "{name}");
         }
     }
 }

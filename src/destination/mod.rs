@@ -13,6 +13,7 @@
 //! of RabbitMQ 3.10.8 and 4.2.5, and were compared with the source of 4.3.5. No code was copied.
 //!
 //! ```
+//! # use core::assert_matches;
 //! use stomp_proto::destination::{Action, Planner, PlannerConfig, Unnamed};
 //! use stomp_proto::{Command, Frame};
 //! # fn main() -> Result<(), stomp_proto::destination::PlanError> {
@@ -22,7 +23,7 @@
 //!     .header("destination", "/topic/news.#")
 //!     .build();
 //! let plan = planner.subscribe(subscribe.headers(), |_: Unnamed<'_>| "generated-1".into())?;
-//! assert!(matches!(&plan[..], [
+//! assert_matches!(&plan[..], [
 //!     Action::CheckTopicRead { .. },
 //!     Action::Declare { queue: declared, .. },
 //!     Action::Consume { tag, .. },
@@ -30,7 +31,7 @@
 //! ] if *declared == "generated-1"
 //!     && tag.as_str() == "T_0"
 //!     && *exchange == "amq.topic"
-//!     && *key == "news.#"));
+//!     && *key == "news.#");
 //! # Ok(())
 //! # }
 //! ```

@@ -26,15 +26,16 @@ use crate::frame::{AckMode, Command, Headers, SharedStr};
 /// on RabbitMQ 4.3.5.
 ///
 /// ```
+/// # use core::assert_matches;
 /// use stomp_proto::destination::{Action, Planner, PlannerConfig};
 /// use stomp_proto::{Command, Frame};
 /// # fn main() -> Result<(), stomp_proto::destination::PlanError> {
 /// let mut planner = Planner::new(PlannerConfig::default());
 /// let send = Frame::builder(Command::Send).header("destination", "/queue/jobs").build();
 /// let plan = planner.send(send.headers(), |_| "generated-1".into())?;
-/// assert!(matches!(plan[..], [Action::Declare { .. }, Action::Publish { .. }]));
+/// assert_matches!(plan[..], [Action::Declare { .. }, Action::Publish { .. }]);
 /// let plan = planner.send(send.headers(), |_| "generated-2".into())?;
-/// assert!(matches!(plan[..], [Action::Publish { .. }]), "the queue is known");
+/// assert_matches!(plan[..], [Action::Publish { .. }], "the queue is known");
 /// # Ok(())
 /// # }
 /// ```

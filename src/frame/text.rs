@@ -219,6 +219,7 @@ pub(crate) fn is_line_ending(byte: u8) -> bool {
 #[cfg(test)]
 mod tests {
     use alloc::string::String;
+    use core::assert_matches;
 
     use proptest::prelude::*;
 
@@ -231,7 +232,7 @@ mod tests {
     #[test]
     fn a_text_without_escapes_is_not_copied() {
         for (escapes, text) in [(EscapeRules::None, &br"a\nb"[..]), (EscapeRules::V1_2, b"a:b")] {
-            assert!(matches!(escapes.unescape(text), Cow::Borrowed(it) if it == text));
+            assert_matches!(escapes.unescape(text), Cow::Borrowed(it) if it == text);
         }
     }
 

@@ -1,5 +1,7 @@
 //! The codec allocates nothing per frame once its buffers have grown.
 
+use std::assert_matches;
+
 use bytes::BytesMut;
 use stomp_proto::codec::{ContentLength, Decoder, DecoderConfig, Item, Scanner, Step, encode};
 use stomp_proto::{Frame, Version};
@@ -198,7 +200,7 @@ fn backlog_is_copied_a_bounded_number_of_times_while_a_frame_is_held() {
             held = decoder.next_item().unwrap();
         }
     });
-    assert!(matches!(held, Some(Item::Frame(_))));
+    assert_matches!(held, Some(Item::Frame(_)));
     assert_eq!(decoder.buffered(), PUSHES * MESSAGE.len());
     assert!(count.bytes < 5 * PUSHES * two_frames.len(), "{count:?}");
 }

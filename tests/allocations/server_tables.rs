@@ -1,5 +1,7 @@
 //! A server's tables shrink with use, even if the idle session is never polled.
 
+use std::assert_matches;
+
 use stomp_proto::server::{Delivery, Dialect, Event};
 use stomp_test::end::End;
 use stomp_test::server_end::{ServerEnd, with_dialect};
@@ -68,7 +70,7 @@ fn committed_ack_does_not_allocate_per_delivery() {
         broker.feed("BEGIN\ntransaction:t\n\n\0");
         broker.feed(messages[4095].settle("ACK", "transaction:t\n"));
         broker.feed("COMMIT\ntransaction:t\n\n\0");
-        assert!(matches!(broker.event(), Some(Event::Commit { .. })));
+        assert_matches!(broker.event(), Some(Event::Commit { .. }));
     });
     assert!(count.allocations < 64, "{count:?}");
 }

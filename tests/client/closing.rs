@@ -1,5 +1,7 @@
 //! How a session ends: DISCONNECT, ERROR, a lost connection, and the driver's remaining work.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 /// requirements D-002, D-011
@@ -21,8 +23,9 @@ fn error_ends_the_wait_for_the_disconnect_receipt() {
     let mut app = ClientEnd::connected(V1_2);
     let receipt_id = app.disconnect();
     let reason = app.close_reason(format!("ERROR\nreceipt-id:{receipt_id}\nmessage:no\n\n\0"));
-    assert!(
-        matches!(reason, CloseReason::Error { receipt: None, .. }),
+    assert_matches!(
+        reason,
+        CloseReason::Error { receipt: None, .. },
         "DISCONNECT's receipt is not the application's"
     );
 }
@@ -466,11 +469,11 @@ fn driver_that_polls_one_event_per_turn_is_woken_until_closed() {
         app.disconnect();
         end(&mut app);
         for _ in 0..3 {
-            assert!(matches!(app.event(), Some(Event::Message(_))));
+            assert_matches!(app.event(), Some(Event::Message(_)));
             assert_eq!(app.deadline(), Some(app.now.as_millis()));
             assert_ne!(app.deadline(), Some(app.now.as_millis()), "one wake-up per event");
         }
-        assert!(matches!(app.event(), Some(Event::Closed(_))));
+        assert_matches!(app.event(), Some(Event::Closed(_)));
     }
 }
 

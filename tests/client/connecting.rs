@@ -1,5 +1,7 @@
 //! CONNECT, and which answers to it are accepted.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 fn connect(config: ClientConfig) -> String {
@@ -214,7 +216,7 @@ fn bytes_after_connected_follow_the_agreed_version() {
             "CONNECTED\nversion:{version}\n\n\0\
              MESSAGE\nsubscription:s\nmessage-id:1\ndestination:/q\npath:a\\nb\\rc\n\n\0"
         ));
-        assert!(matches!(app.event(), Some(Event::Connected(_))));
+        assert_matches!(app.event(), Some(Event::Connected(_)));
         let Some(Event::Message(message)) = app.event() else { panic!("no message") };
         if version == "1.1" {
             // `\r` is not defined there, so the line is malformed and kept separately.

@@ -1,5 +1,7 @@
 //! DISCONNECT with headers of the application.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 #[test]
@@ -47,7 +49,7 @@ fn full_outbox_and_pending_receipts_do_not_prevent_it() {
     });
     let mut app = ClientEnd::connected_with(config, V1_2);
     app.send_with_receipt();
-    assert!(matches!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Full(_))));
+    assert_matches!(app.client.send(&SendRequest::new("/q")), Err(RequestError::Full(_)));
     app.client.disconnect_with(&DisconnectRequest::new().header("token", "t"), app.now).unwrap();
     assert_eq!(app.written()[1], "DISCONNECT\ntoken:t\nreceipt:2\n\n\0");
 }

@@ -1,5 +1,7 @@
 //! `Client::forget_receipt`.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 #[test]
@@ -8,7 +10,7 @@ fn forgetting_frees_a_place_among_the_pending_receipts() {
     let mut app = ClientEnd::connected_with(config, V1_2);
     let first = app.send_with_receipt();
     let request = SendRequest::new("/q").receipt(app.client.next_receipt());
-    assert!(matches!(app.client.send(&request), Err(RequestError::Full(_))));
+    assert_matches!(app.client.send(&request), Err(RequestError::Full(_)));
     assert!(app.client.forget_receipt(first));
     assert_eq!(app.client.send(&request), Ok(()));
     assert_eq!(app.written().len(), 2, "the first request is not cancelled");
@@ -87,7 +89,7 @@ fn error_for_a_forgotten_request_ends_the_session_without_its_id() {
     app.written();
     assert!(app.client.forget_receipt(forgotten));
     let reason = app.close_reason("ERROR\nreceipt-id:1\n\n\0");
-    assert!(matches!(reason, CloseReason::Error { receipt: None, .. }), "{reason:?}");
+    assert_matches!(reason, CloseReason::Error { receipt: None, .. });
 }
 
 /// The broker may not have deleted the durable subscription.

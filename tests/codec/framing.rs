@@ -1,5 +1,7 @@
 //! Frame boundaries, heart-beats and bodies, including mistakes seen in other STOMP software.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 /// Removing bytes that were already scanned must not produce a frame from stale positions.
@@ -7,9 +9,9 @@ use crate::prelude::*;
 fn shortened_buffer_is_scanned_again() {
     for before in ["SEND\ndestination:/q", "SEND\ncontent-length:9\n\nab", "SEND\n\nabcdef"] {
         let mut scanner = Scanner::new(DecoderConfig::default());
-        assert!(matches!(scanner.advance(before.as_bytes()), Ok(Step::NeedMore)));
+        assert_matches!(scanner.advance(before.as_bytes()), Ok(Step::NeedMore));
         assert_eq!(scanner.command(), Some(Command::Send));
-        assert!(matches!(scanner.advance(b"ABORT\n"), Ok(Step::NeedMore)));
+        assert_matches!(scanner.advance(b"ABORT\n"), Ok(Step::NeedMore));
         assert_eq!(scanner.command(), Some(Command::Abort), "after {before:?}");
         let Ok(Step::Frame { frame, consumed }) = scanner.advance(b"ABORT\na:b\n\n\0") else {
             panic!("no frame after {before:?}")

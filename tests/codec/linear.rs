@@ -3,6 +3,7 @@
 //! The tests need no clock. Between two calls they overwrite the scanned bytes with NULs, so a rescan
 //! would find a NUL in the head or end the body early.
 
+use core::assert_matches;
 use core::ops::Range;
 
 use stomp_proto::Version;
@@ -64,7 +65,7 @@ fn body_without_content_length_is_scanned_once() {
 #[test]
 fn the_check_detects_a_rescan() {
     let mut buffer = *b"MESSAGE\nname:value\n";
-    assert!(matches!(scanner().advance(&buffer), Ok(Step::NeedMore)));
+    assert_matches!(scanner().advance(&buffer), Ok(Step::NeedMore));
     buffer[8..].fill(0);
     let error = DecodeError {
         kind: DecodeErrorKind::NulInHead,

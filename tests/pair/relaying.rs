@@ -1,5 +1,7 @@
 //! Relaying frames from one session to another, as a proxy does, between all versions.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 /// The SEND that a server of that version reads from these bytes.
@@ -57,7 +59,7 @@ fn relayed_frame_is_refused_without_a_destination_or_with_an_unrepresentable_hea
     assert_eq!(app.client.subscribe(&subscribe).map(|_| ()), missing);
     let frame = received(V1_2, "SEND\ndestination:/q\nk:a\\nb\n\n\0");
     let error = app.client.send(&SendRequest::relay(&frame)).unwrap_err();
-    assert!(matches!(error, RequestError::Usage(UsageError::Encode(_))), "{error:?}");
+    assert_matches!(error, RequestError::Usage(UsageError::Encode(_)));
     assert_eq!(app.written(), [""; 0], "nothing is queued");
 }
 

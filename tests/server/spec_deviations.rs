@@ -1,5 +1,7 @@
 //! Fixed differences from the specification, as `src/guide/protocol.md` lists them.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 #[test]
@@ -21,7 +23,7 @@ fn empty_destination_is_fatal_in_every_dialect() {
             else {
                 panic!("{command} was accepted")
             };
-            assert!(matches!(error, ProtocolError::InvalidHeader { name: "destination", .. }));
+            assert_matches!(error, ProtocolError::InvalidHeader { name: "destination", .. });
         }
     }
 }

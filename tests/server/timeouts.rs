@@ -1,5 +1,6 @@
 //! Timeouts for a client that is slow, silent or not reading. No received frame may be lost to them.
 
+use std::assert_matches;
 use std::time::Instant;
 
 use crate::prelude::*;
@@ -109,7 +110,7 @@ fn huge_timeouts_do_not_overflow_the_clock() {
     };
     assert!(deadline > now);
     server.handle_eof();
-    assert!(matches!(server.poll_event(now), Some(Event::Closed { .. })));
+    assert_matches!(server.poll_event(now), Some(Event::Closed { .. }));
 }
 
 /// A session whose client promised a heart-beat every second.
@@ -151,7 +152,7 @@ fn buffered_frames_are_delivered_before_a_heart_beat_timeout_despite_a_full_outb
     broker.advance_to(2501);
     assert!(broker.wants_read(), "the client can recover while events are paused");
     let now = ms(2501);
-    assert!(matches!(broker.server.poll_event(now), Some(Event::Send { .. })));
+    assert_matches!(broker.server.poll_event(now), Some(Event::Send { .. }));
     // Otherwise the client could add RECEIPTs to the outbox without limit.
     assert!(!broker.wants_read());
     assert_eq!(broker.events(), ["SEND /q \"2\"", "CLOSED PeerSilent [1]"]);

@@ -1,5 +1,6 @@
 //! What only the blocking driver does. `tokio/tests/drivers` has the cases that all drivers share.
 
+use core::assert_matches;
 use core::time::Duration;
 use std::io::{self, Read, Write};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -29,7 +30,7 @@ fn blocked_write_resumes_although_the_peer_sends_nothing() -> Outcome<()> {
         let mut driver = Driver::new(client()?, near)?;
         driver.flush()?;
         far.write_all(b"CONNECTED\nversion:1.2\n\n\0")?;
-        assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+        assert_matches!(driver.next_event(), Some(Event::Connected(_)));
         driver.session().send(&SendRequest::new(QUEUE).body(vec![b'x'; LEN]))?;
         // Fill the socket before the peer reads.
         assert_eq!(driver.next_event_timeout(Duration::ZERO), Err(RecvTimeoutError::Timeout));
@@ -85,7 +86,7 @@ fn paused_loop_is_woken_after_the_connection_has_failed() -> Outcome<()> {
         let mut driver = Driver::new(client, near)?;
         driver.flush()?;
         far.write_all(b"CONNECTED\nversion:1.2\n\n\0RECEIPT\nreceipt-id:last\n\n\0")?;
-        assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+        assert_matches!(driver.next_event(), Some(Event::Connected(_)));
         driver.session().handle_lost();
         let ending = Some(Activity::Ending(CloseReason::Lost));
         assert_eq!(driver.next_activity(true, || Some(())), ending);
@@ -93,7 +94,7 @@ fn paused_loop_is_woken_after_the_connection_has_failed() -> Outcome<()> {
         let waker = driver.waker();
         thread::spawn(move || waker.wake());
         assert_eq!(driver.next_activity(true, || Some(())), ending);
-        assert!(matches!(driver.next_event(), Some(Event::UnknownReceipt(_))));
+        assert_matches!(driver.next_event(), Some(Event::UnknownReceipt(_)));
         assert_eq!(driver.next_event(), Some(Event::Closed(CloseReason::Lost)));
         Ok(())
     })
@@ -170,7 +171,7 @@ fn error_frame_is_read_after_a_reset() -> Outcome<()> {
             drop(far);
             Ok(())
         });
-        assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+        assert_matches!(driver.next_event(), Some(Event::Connected(_)));
         driver.session().send(&SendRequest::new(QUEUE).receipt(receipt))?;
         assert_eq!(driver.next_event(), Some(Event::Receipt(receipt)));
         proceed_tx.send(())?;
@@ -192,7 +193,7 @@ fn connected() -> Outcome<(Driver<Client>, Thread<BrokerApp>)> {
     let (near, far) = sockets();
     let broker = thread::spawn(move || broker::serve(broker::empty(), far));
     let mut driver = Driver::new(client()?, near)?;
-    assert!(matches!(driver.next_event(), Some(Event::Connected(_))));
+    assert_matches!(driver.next_event(), Some(Event::Connected(_)));
     Ok((driver, broker))
 }
 

@@ -4,6 +4,7 @@
 #![cfg(test)]
 #![cfg(feature = "codec")]
 
+use std::assert_matches;
 use std::io;
 
 use fastrand::Rng;
@@ -88,7 +89,7 @@ async fn server_accepts_only_a_small_connect_before_the_handshake() {
             }
             (Command::Connect | Command::Stomp, error) => panic!("{error}"),
             (_, error) => {
-                assert!(matches!(error, CodecError::NotNegotiated(found) if found == command));
+                assert_matches!(error, CodecError::NotNegotiated(found) if found == command);
             }
         }
     }
@@ -104,7 +105,7 @@ async fn client_cannot_change_the_servers_version() {
 #[tokio::test]
 async fn unknown_version_is_an_error() {
     let item = connection(Codec::client(), "CONNECTED\nversion:2.0\n\n\0").next().await;
-    assert!(matches!(item, Some(Err(CodecError::UnsupportedVersion(version))) if version == "2.0"));
+    assert_matches!(item, Some(Err(CodecError::UnsupportedVersion(version))) if version == "2.0");
 }
 
 #[tokio::test]
@@ -131,9 +132,7 @@ async fn eof_inside_a_frame_is_reported_after_the_complete_frames() {
         let mut framed = connection(Codec::client().with_version(Version::V1_2), &input);
         framed.next().await.unwrap().unwrap();
         let error = framed.next().await.unwrap().unwrap_err();
-        assert!(
-            matches!(error, CodecError::Decode(cause) if cause.kind == DecodeErrorKind::Truncated)
-        );
+        assert_matches!(error, CodecError::Decode(cause) if cause.kind == DecodeErrorKind::Truncated);
         assert_eq!(io::Error::from(error).kind(), io::ErrorKind::UnexpectedEof);
     }
 }

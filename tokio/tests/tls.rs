@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic where it sets things up")]
 #![expect(deprecated, reason = "ring lacks post-quantum algorithms, but compiles quickly")]
 
+use core::assert_matches;
 use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use core::time::Duration;
 use std::path::Path;
@@ -113,7 +114,7 @@ async fn untrusted_or_mismatched_certificates_are_refused() {
         drop(ring::default_provider().install_default());
         let url = format!("stomps://localhost:{port}");
         let error = Config::new(url.parse().unwrap()).connect().await.unwrap_err();
-        assert!(matches!(&error, ConnectError::Io(_)), "{error}");
+        assert_matches!(&error, ConnectError::Io(_));
         assert!(error.to_string().contains("certificate"), "{error}");
         let url = format!("stomps://127.0.0.1:{port}");
         let error = broker.config(&url).connect().await.unwrap_err();
@@ -295,7 +296,7 @@ async fn closed_port_or_unknown_host_is_an_io_error() {
         let unknown = format!("stomp://{}.invalid", "a".repeat(70));
         for url in [closed, unknown] {
             let error = Config::new(url.parse().unwrap()).connect().await.unwrap_err();
-            assert!(matches!(error, ConnectError::Io(_)), "{error}");
+            assert_matches!(error, ConnectError::Io(_));
         }
     })
     .await;

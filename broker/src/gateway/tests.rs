@@ -1,5 +1,7 @@
 //! Tests of the bridge that control the order in which sessions run.
 
+use core::assert_matches;
+
 use bytes::Buf;
 use futures_util::FutureExt;
 use stomp_proto::ServerConfig;
@@ -79,7 +81,7 @@ async fn stalled_subscriber_does_not_end_a_sender_with_a_short_timeout() {
         let mut sender = Connection::open(&memory, &burst);
         assert!(stalled.turn().starts_with("MESSAGE"));
         let notice = sender.bridge.next_notice(Wanted::All).await;
-        assert!(matches!(notice, Notice::Done), "{max_wait:?}: {notice:?}");
+        assert_matches!(notice, Notice::Done, "{max_wait:?}");
     }
 }
 

@@ -24,6 +24,7 @@ pub(crate) use websocket::{Access, WebSocket};
 #[cfg(test)]
 mod tests {
     use alloc::sync::Arc;
+    use core::assert_matches;
     use core::task::{Context, Waker};
 
     use stomp_proto::codec::Limits;
@@ -59,7 +60,7 @@ mod tests {
         let mut link = Link::new(transport);
         let mut context = Context::from_waker(Waker::noop());
         let mut steps = (0..10).map(|_| link.step(&mut context, &mut session, Instant::now()));
-        assert!(matches!(steps.find(|step| *step != Step::Progress), Some(Step::Wait { .. })));
+        assert_matches!(steps.find(|step| *step != Step::Progress), Some(Step::Wait { .. }));
         assert!(session.outbox().is_empty() && link.error().is_none());
     }
 

@@ -1,5 +1,6 @@
 //! The limits on sessions in RabbitMQ, and on concurrent logins.
 
+use core::assert_matches;
 use core::time::Duration;
 
 use stomp_broker::Config;
@@ -44,6 +45,6 @@ async fn logins_beyond_the_limit_wait_for_their_turn() {
         peers.push(Peer::open(broker.tcp, ClientConfig::new("/")).await.unwrap());
     }
     for peer in &mut peers {
-        assert!(matches!(peer.event().await, Event::Connected(_)));
+        assert_matches!(peer.event().await, Event::Connected(_));
     }
 }

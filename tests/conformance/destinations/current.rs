@@ -1,5 +1,7 @@
 //! Plans of the current scheme.
 
+use std::assert_matches;
+
 use stomp_proto::destination::*;
 use stomp_proto::{AckMode, Command, Frame};
 
@@ -82,14 +84,14 @@ fn subscribe_checks_run_in_rabbitmq_order() {
         set(&mut headers, name, value);
     }
     let plan = subscribe(&mut planner, &headers).unwrap();
-    assert!(matches!(
+    assert_matches!(
         plan[..],
         [
             Action::Declare { .. },
             Action::Qos { prefetch_count: 7 },
             Action::Consume { mode: AckMode::ClientIndividual, .. },
         ]
-    ));
+    );
     let recorded = planner.subscription("T_1").unwrap();
     assert_eq!(recorded.destination, "/queue/a");
     assert_eq!(recorded.mode, AckMode::ClientIndividual);
@@ -137,7 +139,7 @@ fn a_queue_is_declared_once() {
         assert_eq!(send(&mut planner, &[("destination", name)]).unwrap(), [publish]);
     }
     let plan = subscribe(&mut planner, &[("id", "1"), ("destination", "/queue/a")]).unwrap();
-    assert!(matches!(plan[..], [Action::Consume { .. }]));
+    assert_matches!(plan[..], [Action::Consume { .. }]);
     let bad = [("destination", "/queue/a"), ("durable", "perhaps")];
     assert_eq!(send(&mut planner, &bad), Err(invalid("durable")), "checked even for a known queue");
 }

@@ -1,5 +1,7 @@
 //! Plans of the original scheme.
 
+use std::assert_matches;
+
 use stomp_proto::AckMode;
 use stomp_proto::destination::*;
 
@@ -38,7 +40,7 @@ fn rabbitmq_extension_headers_are_ignored() {
     assert_eq!(arguments.len(), 0);
     let unsubscribe = frame(&[("destination", "/topic/t"), ("durable", "true"), ("id", "0")]);
     let plan = planner.unsubscribe(unsubscribe.headers()).unwrap();
-    assert!(matches!(plan[..], [Action::Cancel { .. }]), "nothing is deleted");
+    assert_matches!(plan[..], [Action::Cancel { .. }], "nothing is deleted");
 
     let queue = frame(&[&headers[..], &[("destination", "/queue/q")]].concat());
     for _ in 0..2 {

@@ -1,5 +1,7 @@
 //! The guide's short server keeps the last requests of a client that is leaving.
 
+use core::assert_matches;
+
 include!("../../../examples/guide/parts/short_server.rs");
 
 #[test]
@@ -13,5 +15,5 @@ fn request_after_a_refused_delivery_still_arrives() {
     let subscribe = server.poll_event(now).unwrap();
     server.handle_write_failed();
     handle(&mut server, subscribe);
-    assert!(matches!(server.poll_event(now), Some(Event::Send { .. })));
+    assert_matches!(server.poll_event(now), Some(Event::Send { .. }));
 }

@@ -1,5 +1,7 @@
 //! Programs that both consume and send, on an Artemis whose disk is full.
 
+use std::assert_matches;
+
 use stomp_tokio::{AckMode, Config, Resend, SendError};
 
 #[tokio::test]
@@ -12,7 +14,7 @@ async fn resending_does_not_use_up_the_deliveries_of_own_jobs() {
     let mut jobs = subscribe.await.unwrap();
     jobs.recv().await.unwrap();
     let result = client.send("/queue/results").await;
-    assert!(matches!(result, Err(SendError::Unknown { .. })), "{result:?}");
+    assert_matches!(result, Err(SendError::Unknown { .. }));
     // Two sessions have ended, and the third may have started.
     assert!(client.state().sessions <= 3, "{:?}", client.state());
     client.disconnect().await;

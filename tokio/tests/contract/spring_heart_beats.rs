@@ -1,5 +1,6 @@
 //! A sans-IO client that sends only to `/app` through Spring's relay.
 
+use core::assert_matches;
 use core::time::Duration;
 
 use stomp_proto::client::{Event, SendRequest};
@@ -27,7 +28,7 @@ async fn keep_sending(policy: HeartBeatPolicy) -> Option<String> {
     let config = ClientConfig::new("/").heart_beat(HEART_BEAT).heart_beat_timing(timing);
     let client = Client::new(config, Instant::now()).unwrap();
     let mut driver = Driver::with_transport(client, WebSocket::tungstenite(socket));
-    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    assert_matches!(driver.next_event().await, Some(Event::Connected(_)));
 
     let start = Instant::now();
     let mut ticks = interval(QUIET);

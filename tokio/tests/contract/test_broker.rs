@@ -1,5 +1,6 @@
 //! The test broker itself: it refuses what real brokers refuse, and it simulates outages.
 
+use core::assert_matches;
 use core::time::Duration;
 use std::io::ErrorKind;
 
@@ -144,7 +145,7 @@ async fn cut_works_while_paused() {
     sleep(QUIET).await;
     broker.cut();
     assert_eq!(receipt.await, Err(SendError::Unknown { received: false }));
-    assert!(matches!(broker.config().connect().await, Err(ConnectError::TimedOut)));
+    assert_matches!(broker.config().connect().await, Err(ConnectError::TimedOut));
     assert_eq!(broker.waiting(QUEUE), 0);
 }
 
@@ -162,9 +163,7 @@ async fn stopped_broker_refuses_connections_and_keeps_messages() {
     sleep(Duration::from_secs(60)).await;
     assert_eq!(counts(), (1, 0));
     let result = broker.config().connect().await;
-    assert!(
-        matches!(result, Err(ConnectError::Io(error)) if error.kind() == ErrorKind::ConnectionRefused)
-    );
+    assert_matches!(result, Err(ConnectError::Io(error)) if error.kind() == ErrorKind::ConnectionRefused);
     assert_eq!(broker.open().read(&mut [0]).await.unwrap(), 0);
 
     broker.start();

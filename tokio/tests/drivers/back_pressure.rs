@@ -1,5 +1,6 @@
 //! The rules for back-pressure that all drivers share, on pipes and a paused clock.
 
+use std::assert_matches;
 use std::future::{pending, poll_fn, ready};
 use std::task::Poll;
 use std::time::Duration;
@@ -29,7 +30,7 @@ async fn client_with(config: ClientConfig) -> (ClientDriver, DuplexStream) {
     let (near, mut broker) = duplex(PIPE_LEN);
     let mut driver = Driver::new(Client::new(config, Instant::now()).unwrap(), near);
     broker.write_all(b"CONNECTED\nversion:1.2\n\n\0").await.unwrap();
-    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    assert_matches!(driver.next_event().await, Some(Event::Connected(_)));
     (driver, broker)
 }
 
@@ -189,7 +190,7 @@ async fn paused_driver_reports_eof_once_and_then_a_failed_write() {
     client.shutdown().await.unwrap();
     assert_eq!(wait_for_ending(&mut driver).await, Some(CloseReason::Eof));
     assert_eq!(wait_for_ending(&mut driver).await, None);
-    assert!(matches!(driver.next_activity(true, ready(())).await, Some(Activity::Work(()))));
+    assert_matches!(driver.next_activity(true, ready(())).await, Some(Activity::Work(())));
 
     drop(client);
     let subscription = driver.session().open_subscription("a").unwrap();
@@ -229,7 +230,7 @@ async fn session_that_the_application_ends_finishes_while_paused() {
     assert_eq!(wait_for_ending(&mut driver).await, None);
     driver.session().fail(None, &ErrorResponse::new("shutting down"));
     let closed = driver.next_activity(true, ready(())).await;
-    assert!(matches!(closed, Some(Activity::Event(server::Event::Closed { .. }))));
+    assert_matches!(closed, Some(Activity::Event(server::Event::Closed { .. })));
     assert!(driver.next_activity(true, ready(())).await.is_none());
     let mut output = String::new();
     client.read_to_string(&mut output).await.unwrap();
@@ -240,7 +241,7 @@ async fn session_that_the_application_ends_finishes_while_paused() {
 async fn driver_rebuilt_from_its_parts_continues_the_session() {
     let (mut driver, mut client) = server("0,0").await;
     client.write_all(&SEND.repeat(2)).await.unwrap();
-    assert!(matches!(driver.next_event().await, Some(server::Event::Send { .. })));
+    assert_matches!(driver.next_event().await, Some(server::Event::Send { .. }));
     let (session, transport) = driver.into_parts();
     client.write_all(SEND).await.unwrap();
     drop(client);

@@ -1,5 +1,6 @@
 //! The cases that every driver must pass. Both ends use the same kind of driver, each on a thread.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Barrier, mpsc};
@@ -60,7 +61,7 @@ pub(crate) fn both_ends_send_more_than_the_buffers_hold<K: Kind>() {
                         received += 1;
                     }
                     Next::Event(event) => {
-                        assert!(matches!(event, Event::Connected(_)), "{event:?}");
+                        assert_matches!(event, Event::Connected(_));
                     }
                 }
             }
@@ -90,7 +91,7 @@ pub(crate) fn both_ends_send_more_than_the_buffers_hold<K: Kind>() {
 pub(crate) fn slow_handler_does_not_delay_output<K: Kind>() {
     with_backlog::<K>(10, |driver| {
         for job in 0..10 {
-            assert!(matches!(driver.event(), Some(Event::Message(_))));
+            assert_matches!(driver.event(), Some(Event::Message(_)));
             assert!(driver.session().outbox().is_empty(), "output waits during job {job}");
             thread::sleep(SHORT);
             driver.session().send(&request()).unwrap();
@@ -119,22 +120,22 @@ pub(crate) fn paused_events_survive_the_end_of_the_connection<K: Kind>() {
     const COUNT: usize = 20;
     run::<K>(
         |driver| {
-            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            assert_matches!(driver.event(), Some(Event::Connected(_)));
             for _ in 0..COUNT {
                 assert_eq!(driver.next_paused(true), Some(Activity::Work(())));
                 driver.session().send(&request().body(vec![0; 100_000])).unwrap();
             }
             assert_eq!(driver.next_paused(false), Some(Activity::Ending(CloseReason::Eof)));
             for _ in 0..COUNT {
-                assert!(matches!(driver.event(), Some(Event::Message(_))));
+                assert_matches!(driver.event(), Some(Event::Message(_)));
             }
-            assert!(matches!(driver.event(), Some(Event::Closed(CloseReason::Error { .. }))));
+            assert_matches!(driver.event(), Some(Event::Closed(CloseReason::Error { .. })));
         },
         |driver| {
             let subscription = accept::<K>(driver);
             deliver::<K>(driver, subscription, COUNT);
             for _ in 0..COUNT {
-                assert!(matches!(driver.event(), Some(server::Event::Send { .. })));
+                assert_matches!(driver.event(), Some(server::Event::Send { .. }));
             }
             driver.session().fail(None, &ErrorResponse::new("shutting down"));
             serve::<K>(driver);
@@ -174,7 +175,7 @@ pub(crate) fn flush_succeeds_after_a_burst<K: Kind>() {
         run_with::<K, _>(
             [(Fault::None, Limits { max_outbox_len: 1 << 20, ..LIMITS }), (Fault::None, LIMITS)],
             |driver| {
-                assert!(matches!(driver.event(), Some(Event::Connected(_))));
+                assert_matches!(driver.event(), Some(Event::Connected(_)));
                 let request = SendRequest::new("/q").header("padding", &padding).body("hello");
                 for _ in 0..count {
                     driver.session().send(&request).unwrap();
@@ -192,11 +193,11 @@ pub(crate) fn error_frame_is_read_after_a_failed_write<K: Kind>() {
     run_with::<K, _>(
         [(Fault::WriteError(200), LIMITS), (Fault::None, LIMITS)],
         |driver| {
-            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            assert_matches!(driver.event(), Some(Event::Connected(_)));
             driver.session().send(&request().body(vec![0; 500])).unwrap();
             assert_eq!(driver.flush().unwrap_err().kind(), ErrorKind::BrokenPipe);
             has_failed.wait();
-            assert!(matches!(driver.event(), Some(Event::Closed(CloseReason::Error { .. }))));
+            assert_matches!(driver.event(), Some(Event::Closed(CloseReason::Error { .. })));
             assert_eq!(driver.error().unwrap().kind(), INJECTED);
         },
         |driver| {
@@ -214,7 +215,7 @@ pub(crate) fn failed_write_is_not_an_error_after_a_clean_disconnect<K: Kind>() {
         // CONNECTED is written, but the RECEIPT of DISCONNECT is not.
         [(Fault::None, LIMITS), (Fault::WriteError(60), LIMITS)],
         |driver| {
-            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            assert_matches!(driver.event(), Some(Event::Connected(_)));
             driver.session().disconnect(Instant::now().into()).unwrap();
             driver.flush().unwrap();
         },
@@ -239,15 +240,12 @@ pub(crate) fn unread_eof_does_not_confirm_disconnect<K: Kind>() {
                 is_closed.wait();
             });
             let mut driver = K::open(client::<K>(LIMITS), near);
-            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            assert_matches!(driver.event(), Some(Event::Connected(_)));
             is_connected.wait();
             is_closed.wait();
             thread::sleep(10 * SHORT);
             let reason = disconnect::<K>(&mut driver);
-            assert!(
-                matches!(reason, CloseReason::Eof | CloseReason::Lost),
-                "{backlog}: {reason:?}"
-            );
+            assert_matches!(reason, CloseReason::Eof | CloseReason::Lost, "{backlog}");
         });
     }
 }
@@ -257,7 +255,7 @@ pub(crate) fn unread_input_is_processed_before_a_timeout<K: Kind>() {
     run_with::<K, _>(
         [(Fault::None, Limits { disconnect_timeout: 10 * SHORT, ..LIMITS }), (Fault::None, LIMITS)],
         |driver| {
-            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            assert_matches!(driver.event(), Some(Event::Connected(_)));
             driver.session().disconnect(Instant::now().into()).unwrap();
             // The second call lets the session see the write, which restarts the timeout.
             (0..2).for_each(|_| driver.flush().unwrap());
@@ -288,7 +286,7 @@ pub(crate) fn frames_survive_a_heart_beat_timeout_with_a_full_outbox<K: Kind>() 
         scope.spawn(|| {
             let config = ClientConfig::new("/").heart_beat(beats);
             let mut driver = K::open(Client::new(config, Instant::now().into()).unwrap(), near);
-            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            assert_matches!(driver.event(), Some(Event::Connected(_)));
             is_full.wait();
             for _ in 0..3 {
                 driver.session().send(&request()).unwrap();
@@ -366,7 +364,7 @@ fn run_with<K: Kind, R: Send>(
 fn with_backlog<K: Kind>(count: usize, client_side: fn(&mut ClientDriver<'_, K>)) {
     run::<K>(
         |driver| {
-            assert!(matches!(driver.event(), Some(Event::Connected(_))));
+            assert_matches!(driver.event(), Some(Event::Connected(_)));
             client_side(driver);
             assert_eq!(disconnect::<K>(driver), CloseReason::Disconnected);
         },

@@ -1,5 +1,6 @@
 //! The `poll_` methods of the tokio driver, which must run its timer as the async methods do.
 
+use std::assert_matches;
 use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::task::Poll;
@@ -23,7 +24,7 @@ async fn connect(server_heart_beat: &str) -> (TestDriver, DuplexStream) {
     let mut driver = Driver::new(Client::new(config, Instant::now()).unwrap(), near);
     let connected = format!("CONNECTED\nversion:1.2\nheart-beat:{server_heart_beat}\n\n\0");
     far.write_all(connected.as_bytes()).await.unwrap();
-    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    assert_matches!(driver.next_event().await, Some(Event::Connected(_)));
     while far.read_u8().await.unwrap() != 0 {}
     (driver, far)
 }

@@ -1,5 +1,6 @@
 //! The blocking driver's `next_event_timeout`. A call that ignores its timeout hangs the test.
 
+use std::assert_matches;
 use std::io::{self, Read, Write};
 use std::sync::mpsc::RecvTimeoutError::{Disconnected, Timeout};
 use std::thread;
@@ -47,7 +48,7 @@ fn run_session(mut client: Driver<Client>, mut server: Driver<Server<Instant, ()
     let server::Event::Connect { responder, .. } = poll(&mut server, &mut client) else { panic!() };
     assert_times_out(&mut server);
     server.session().accept(responder, &ConnectResponse::new("s")).unwrap();
-    assert!(matches!(poll(&mut client, &mut server), Event::Connected(_)));
+    assert_matches!(poll(&mut client, &mut server), Event::Connected(_));
     assert_times_out(&mut client);
 
     // This exceeds the sockets' buffers, so timeouts interrupt both its write and its read.
@@ -63,7 +64,7 @@ fn run_session(mut client: Driver<Client>, mut server: Driver<Server<Instant, ()
     let event = server.next_event_timeout(Duration::MAX);
     let Ok(server::Event::Disconnect { responder, .. }) = event else { panic!() };
     server.session().confirm(responder);
-    assert!(matches!(server.next_event_timeout(Duration::ZERO), Ok(server::Event::Closed { .. })));
+    assert_matches!(server.next_event_timeout(Duration::ZERO), Ok(server::Event::Closed { .. }));
     // The server waits for the client to close the connection.
     assert_times_out(&mut server);
     let closed = Event::Closed(CloseReason::Disconnected);
@@ -84,13 +85,13 @@ fn heart_beats_and_deadlines_continue_during_long_and_short_waits() {
             let client = Client::new(config, Instant::now()).unwrap();
             let mut client = Driver::new(client, near).unwrap();
             far.write_all(b"CONNECTED\nversion:1.2\nheart-beat:500,10\n\n\0").unwrap();
-            assert!(matches!(client.next_event(), Some(Event::Connected(_))));
+            assert_matches!(client.next_event(), Some(Event::Connected(_)));
             let mut result = client.next_event_timeout(timeout);
             while timeout.is_zero() && result == Err(Timeout) {
                 thread::sleep(Duration::from_millis(1));
                 result = client.next_event_timeout(timeout);
             }
-            assert!(matches!(result, Ok(Event::Closed(CloseReason::PeerSilent))), "{result:?}");
+            assert_matches!(result, Ok(Event::Closed(CloseReason::PeerSilent)));
             read_frame(&mut far).unwrap();
             let mut beat = [0];
             far.read_exact(&mut beat).unwrap();
@@ -110,7 +111,7 @@ fn endless_input_without_an_event_does_not_prevent_the_timeout() {
                 _ => Driver::new(client(), near).unwrap(),
             };
             far.write_all(CONNECTED).unwrap();
-            assert!(matches!(client.next_event(), Some(Event::Connected(_))));
+            assert_matches!(client.next_event(), Some(Event::Connected(_)));
             let flood = vec![filler; 1 << 20];
             far.write_all(&flood[..16 << 10]).unwrap();
             thread::spawn(move || while far.write_all(&flood).is_ok() {});
@@ -126,7 +127,7 @@ fn zero_timeout_stops_between_two_reads_of_a_flood() {
     let open = |socket| Ok(Padded(socket));
     let mut client = Driver::with_stream(client(), near, open, |_| {}).unwrap();
     far.write_all(CONNECTED).unwrap();
-    assert!(matches!(client.next_event(), Some(Event::Connected(_))));
+    assert_matches!(client.next_event(), Some(Event::Connected(_)));
     far.write_all(&vec![b'\n'; 48 << 10]).unwrap();
     assert_eq!(client.next_event_timeout(Duration::ZERO), Err(Timeout));
     assert!(client.session().stats().bytes_received < 32 << 10);
@@ -147,7 +148,7 @@ fn frame_after_megabytes_without_data_arrives_with_and_without_a_timeout() {
                 } else {
                     client.next_event()
                 };
-                assert!(matches!(event, Some(Event::Connected(_))), "{event:?}");
+                assert_matches!(event, Some(Event::Connected(_)));
             });
         }
     });

@@ -1,5 +1,6 @@
 //! Timing and batching rules that all drivers share, tested on a scripted transport.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::task::{Context, Poll, Waker};
@@ -68,7 +69,7 @@ fn connected(server_heart_beat: &str) -> TestDriver {
         Driver::new(Client::new(config, Duration::ZERO).unwrap(), ScriptedTransport::default());
     let frame = format!("CONNECTED\nversion:1.2\nheart-beat:{server_heart_beat}\n\n\0");
     driver.session().receive(frame.as_bytes());
-    assert!(matches!(poll(&mut driver, 0), Poll::Ready(Some(Event::Connected(_)))));
+    assert_matches!(poll(&mut driver, 0), Poll::Ready(Some(Event::Connected(_))));
     driver.transport().writes.clear();
     driver
 }
@@ -88,7 +89,7 @@ fn quick_handlers_share_one_vectored_write() {
     while poll(&mut driver, 0).is_ready() {
         driver.session().send(&SendRequest::new("/q").body(vec![1; 1100])).unwrap();
     }
-    assert!(matches!(&driver.transport().writes[..], [all] if all.len() > 11_000));
+    assert_matches!(&driver.transport().writes[..], [all] if all.len() > 11_000);
 }
 
 #[test]
@@ -135,7 +136,7 @@ fn failed_close_is_an_error_unless_the_peer_closed_first() {
         let mut driver = connected("0,0");
         driver.transport().close_error = Some(ErrorKind::NotConnected);
         driver.session().receive(b"ERROR\n\n\0");
-        assert!(matches!(poll(&mut driver, 0), Poll::Ready(Some(Event::Closed(_)))));
+        assert_matches!(poll(&mut driver, 0), Poll::Ready(Some(Event::Closed(_))));
         driver.transport().reads.extend(peer_closes_first.then_some(Ok(Received::Eof)));
         assert_eq!(poll(&mut driver, 0), Poll::Ready(None));
         assert!(driver.transport().is_closed);
@@ -151,7 +152,7 @@ fn flush_fails_if_the_session_discarded_frames() {
             driver.session().send(&SendRequest::new("/q")).unwrap();
         }
         driver.session().receive(b"ERROR\n\n\0");
-        assert!(matches!(driver.session().poll_event(Duration::ZERO), Some(Event::Closed(_))));
+        assert_matches!(driver.session().poll_event(Duration::ZERO), Some(Event::Closed(_)));
         let result = driver.poll_flush(&mut cx(), Duration::ZERO);
         assert_eq!(result.map_err(|error| error.kind()), Poll::Ready(expected));
         assert_eq!(driver.transport().writes.len(), 0);
@@ -214,7 +215,7 @@ fn link_reports_the_end_while_events_are_paused() {
         let mut client = Client::new(config, Duration::ZERO).unwrap();
         let mut link = Link::new(ScriptedTransport::default());
         client.receive(b"CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0");
-        assert!(matches!(client.poll_event(Duration::ZERO), Some(Event::Connected(_))));
+        assert_matches!(client.poll_event(Duration::ZERO), Some(Event::Connected(_)));
         client.receive(MESSAGE.as_bytes());
         while link.step(&mut cx(), &mut client, Duration::ZERO) == Step::Progress {}
 
@@ -222,7 +223,7 @@ fn link_reports_the_end_while_events_are_paused() {
         link.transport_mut().reads.extend(read);
         while link.step(&mut cx(), &mut client, now) == Step::Progress {}
         assert_eq!(link.is_ending(), is_ending, "{name}");
-        assert!(matches!(client.poll_event(now), Some(Event::Message(_))), "{name}");
+        assert_matches!(client.poll_event(now), Some(Event::Message(_)), "{name}");
     }
 }
 
@@ -233,7 +234,7 @@ fn backlog_postpones_reading_only_until_a_deadline() {
     assert!(poll(&mut driver, 10).is_ready());
     driver.transport().reads.push_back(Ok(Received::Partial));
     for (ms, unread) in [(1000, 1), (2000, 1), (3510, 0)] {
-        assert!(matches!(poll(&mut driver, ms), Poll::Ready(Some(Event::Message(_)))));
+        assert_matches!(poll(&mut driver, ms), Poll::Ready(Some(Event::Message(_))));
         assert_eq!(driver.transport().reads.len(), unread, "at {ms} ms");
     }
 }
@@ -283,7 +284,7 @@ async fn heart_beat_is_read_when_the_cooperative_budget_is_exhausted() {
     let client = Client::new(config, tokio::time::Instant::now()).unwrap();
     let mut driver = stomp_tokio::Driver::new(client, near);
     far.write_all(b"CONNECTED\nversion:1.2\nheart-beat:1000,0\n\n\0").await.unwrap();
-    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    assert_matches!(driver.next_event().await, Some(Event::Connected(_)));
     assert_eq!(driver.next_event().now_or_never(), None);
 
     far.write_all(b"\n").await.unwrap();

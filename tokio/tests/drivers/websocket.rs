@@ -1,5 +1,6 @@
 //! Behaviour specific to WebSocket: large messages that the library buffers, pongs, and message types.
 
+use std::assert_matches;
 use std::future::ready;
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ async fn connect<T: Transport>(transport: T, broker: &mut Socket) -> Driver<Clie
     let client = Client::new(ClientConfig::new("/"), Instant::now()).unwrap();
     let mut driver = Driver::with_transport(client, transport);
     broker.send(CONNECTED.into()).await.unwrap();
-    assert!(matches!(driver.next_event().await, Some(Event::Connected(_))));
+    assert_matches!(driver.next_event().await, Some(Event::Connected(_)));
     assert!(broker.next().await.unwrap().unwrap().is_text());
     driver
 }
@@ -85,7 +86,7 @@ async fn strict_write_timeout_ends_a_stalled_write_but_not_a_slow_one() {
             Next::Event(event) => break event,
         }
     };
-    assert!(matches!(event, server::Event::Closed { reason: CloseReason::TimedOut, .. }));
+    assert_matches!(event, server::Event::Closed { reason: CloseReason::TimedOut, .. });
     // Three frames take 60 s, and the fourth gets 1 s for each 64 KiB.
     assert!((89..=91).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
 }
@@ -104,7 +105,7 @@ async fn unread_pongs_pause_reading_until_the_peer_reads_them() {
     assert!(!pings.is_finished());
 
     tokio::spawn(async move { input.read_to_end(&mut Vec::new()).await });
-    assert!(matches!(driver.next_event().await, Some(Event::Closed(CloseReason::Error { .. }))));
+    assert_matches!(driver.next_event().await, Some(Event::Closed(CloseReason::Error { .. })));
 }
 
 #[tokio::test(start_paused = true)]
@@ -140,7 +141,7 @@ async fn client_gets_the_error_after_a_failed_pong() {
     let mut driver = connect(WebSocket::tungstenite(near), &mut far).await;
     ping_and_leave(far, &["\n", "ERROR\n\n\0"]).await;
     let event = driver.next_event().await;
-    assert!(matches!(event, Some(Event::Closed(CloseReason::Error { .. }))), "{event:?}");
+    assert_matches!(event, Some(Event::Closed(CloseReason::Error { .. })));
 }
 
 #[tokio::test(start_paused = true)]
@@ -166,7 +167,7 @@ async fn server_gets_the_sends_after_a_failed_pong() {
         }
     }
     let event = driver.next_event().await;
-    assert!(matches!(event, Some(server::Event::Closed { reason: CloseReason::Lost, .. })));
+    assert_matches!(event, Some(server::Event::Closed { reason: CloseReason::Lost, .. }));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,7 @@
 //! Which acknowledgements are written, and when a subscription unsubscribes.
 
+use std::assert_matches;
+
 use futures_util::{FutureExt, StreamExt};
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
@@ -82,7 +84,7 @@ async fn cumulative_ack_is_one_frame_for_each_message_on_rabbitmq() {
         let (_jobs, [a, b, c]) = three_jobs(&client, &mut connection, AckMode::Client).await;
         drop(a);
         let work = async {
-            assert!(matches!(b.nack_with(&[("id", "a")]).await, Err(Error::Refused(_))));
+            assert_matches!(b.nack_with(&[("id", "a")]).await, Err(Error::Refused(_)));
             if method == "ack" {
                 b.ack().await?;
             } else {
@@ -104,7 +106,7 @@ async fn cumulative_ack_is_one_frame_for_each_message_on_rabbitmq() {
 async fn refused_nack_leaves_the_message_unsettled() {
     let (client, _peer, mut connection) = start(config()).await;
     let (_jobs, [a, ..]) = three_jobs(&client, &mut connection, AckMode::Client).await;
-    assert!(matches!(a.nack_with(&[("id", "b")]).await, Err(Error::Refused(_))));
+    assert_matches!(a.nack_with(&[("id", "b")]).await, Err(Error::Refused(_)));
     a.ack().await.unwrap();
     assert_eq!(confirm_all(&mut connection).await, "ACK:a");
 }

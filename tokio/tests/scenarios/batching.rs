@@ -1,5 +1,6 @@
 //! Calls in a burst share their writes, and have the same results as single calls.
 
+use core::assert_matches;
 use core::future::ready;
 use core::pin::{Pin, pin};
 use core::task::{Context, Poll};
@@ -210,7 +211,7 @@ async fn calls_in_a_burst_fail_like_single_calls() {
 
     burst(&client).await;
     assert_eq!(job.ack().await, Err(Error::ConnectionLost));
-    assert!(matches!(send().header("a", "\0").await, Err(SendError::Refused(_))));
+    assert_matches!(send().header("a", "\0").await, Err(SendError::Refused(_)));
     assert_eq!(send().expires(Duration::ZERO).await, Err(SendError::Expired));
     broker.pause();
     let mut last = Ok(());

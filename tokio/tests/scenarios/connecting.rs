@@ -1,5 +1,6 @@
 //! Connection attempts, back-off, and the state and events that report them.
 
+use core::assert_matches;
 use core::error::Error as _;
 use core::fmt;
 use core::future::ready;
@@ -72,7 +73,7 @@ async fn a_refused_login_fails_at_once_and_hides_the_passcode() {
         Peer::attach(Config::recommended("stomp://al:hush@a".parse().unwrap()));
     let answer = peer.answer("ERROR\nmessage:Bad CONNECT\n\nAccess refused\npasscode:hush\0");
     let error = tokio::join!(within_a_second(config.connect()), answer).0.unwrap_err();
-    assert!(matches!(error, ConnectError::Refused(_)), "{error}");
+    assert_matches!(error, ConnectError::Refused(_));
     assert!(error.to_string().contains("Access refused") && error.source().is_none(), "{error}");
     assert!(!format!("{error} {error:?}").contains("hush"));
 }
@@ -155,7 +156,7 @@ async fn an_unreachable_broker_is_named_with_the_cause() {
     let (config, _) = Peer::attach(config());
     let error = config.connect().await.unwrap_err();
     assert_eq!(error.to_string(), "cannot reach the broker: broker.test:61613: connection refused");
-    assert!(matches!(error, ConnectError::Io(io) if io.kind() == io::ErrorKind::ConnectionRefused));
+    assert_matches!(error, ConnectError::Io(io) if io.kind() == io::ErrorKind::ConnectionRefused);
 }
 
 #[tokio::test(start_paused = true)]
@@ -184,7 +185,7 @@ async fn source_is_the_first_cause_that_is_not_printed() {
 
     let error = Client::connect("//broker").await.unwrap_err();
     assert!(error.to_string().contains("relative URL") && error.source().is_none(), "{error}");
-    assert!(matches!(error, ConnectError::Address(error) if error.source().is_none()));
+    assert_matches!(error, ConnectError::Address(error) if error.source().is_none());
 }
 
 #[tokio::test(start_paused = true)]
@@ -235,7 +236,7 @@ async fn protocol_settings_take_effect() {
 
     let (strict, mut peer) = Peer::attach(config().leniency(Leniency::STRICT));
     let answer = peer.answer("CONNECTED\nversion:1.2\nheart-beat:x\n\n\0");
-    assert!(matches!(tokio::join!(strict.connect(), answer).0, Err(ConnectError::Refused(_))));
+    assert_matches!(tokio::join!(strict.connect(), answer).0, Err(ConnectError::Refused(_)));
 
     let timing = HeartBeatTiming { timeout_intervals: 20, ..HeartBeatTiming::default() };
     let (tolerant, mut peer) =
@@ -285,7 +286,7 @@ async fn rejected_messages_do_not_lengthen_the_back_off() {
     let client = broker.config().connect().await.unwrap();
     for _ in 0..12 {
         let result = within_a_second(client.send("/queue/forbidden")).await;
-        assert!(matches!(result, Err(SendError::Rejected { .. })));
+        assert_matches!(result, Err(SendError::Rejected { .. }));
     }
 }
 
@@ -293,7 +294,7 @@ async fn rejected_messages_do_not_lengthen_the_back_off() {
 async fn silent_broker_fails_connect_at_the_timeout() {
     let (config, _peer) = Peer::attach(config().connect_timeout(secs(3)));
     let start = Instant::now();
-    assert!(matches!(config.connect().await, Err(ConnectError::TimedOut)));
+    assert_matches!(config.connect().await, Err(ConnectError::TimedOut));
     assert_eq!(start.elapsed(), secs(3));
 }
 
@@ -317,22 +318,19 @@ async fn giving_up_is_reported_and_fails_waiting_calls() {
     let (client, peer, connection) = start(config().backoff(backoff)).await;
     let (mut events, mut more_events) = (client.events(), client.events());
     drop((peer, connection));
-    assert!(matches!(
+    assert_matches!(
         within_a_second(more_events.recv()).await,
         Ok(ConnectionEvent::Disconnected { .. })
-    ));
+    );
     assert_eq!(within_a_second(client.send("/a")).await, Err(SendError::Closed));
-    assert!(matches!(
-        within_a_second(events.recv()).await,
-        Ok(ConnectionEvent::Disconnected { .. })
-    ));
+    assert_matches!(within_a_second(events.recv()).await, Ok(ConnectionEvent::Disconnected { .. }));
     for _ in 0..2 {
-        assert!(matches!(
+        assert_matches!(
             within_a_second(events.recv()).await,
             Ok(ConnectionEvent::ConnectFailed { .. })
-        ));
+        );
     }
-    assert!(matches!(within_a_second(events.recv()).await, Ok(ConnectionEvent::Closed)));
+    assert_matches!(within_a_second(events.recv()).await, Ok(ConnectionEvent::Closed));
     assert!(within_a_second(client.begin()).await.is_err());
 }
 
@@ -349,5 +347,5 @@ async fn waiting_goes_on_after_a_cut_inside_connected_but_not_after_an_invalid_o
     }
     let (config, mut peer) = Peer::attach(config().wait_for_broker(true));
     let (client, _) = tokio::join!(config.connect(), peer.answer("CONNECTED\nversion:9\n\n\0"));
-    assert!(matches!(client, Err(ConnectError::Refused(_))), "{client:?}");
+    assert_matches!(client, Err(ConnectError::Refused(_)));
 }

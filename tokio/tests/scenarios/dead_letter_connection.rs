@@ -1,5 +1,6 @@
 //! On RabbitMQ and stomp-broker, a worker sends its dead letters over short second connections.
 
+use core::assert_matches;
 use core::future::ready;
 use core::time::Duration;
 
@@ -181,7 +182,7 @@ async fn other_failed_precondition_proves_nothing() {
         let mut script = Script::with_jobs(&["a"]).await;
         let reason = format!("cannot declare queue '{name}': queue limit in vhost '/' is reached");
         refuse_letter(&mut script.accept().await, "a", &reason).await;
-        assert!(matches!(script.stops().await, Some(SendError::Rejected { .. })));
+        assert_matches!(script.stops().await, Some(SendError::Rejected { .. }));
     }
 }
 
@@ -192,7 +193,7 @@ async fn letter_survives_one_lost_connection_but_not_two() {
         expect_letter(&mut script.accept().await, FAILED, "a").await;
         if is_cut_twice {
             expect_letter(&mut script.accept().await, FAILED, "a").await;
-            assert!(matches!(script.stops().await, Some(SendError::Unknown { .. })));
+            assert_matches!(script.stops().await, Some(SendError::Unknown { .. }));
         } else {
             confirm_letter(&mut script.accept().await, FAILED, "a").await;
             assert_eq!(confirm_all(&mut script.worker).await, "ACK:a");

@@ -1,5 +1,7 @@
 //! A worker acknowledges a failed job only after the broker has confirmed its dead letter.
 
+use std::assert_matches;
+
 use stomp_tokio::{Config, Profile, SendError, Undeliverable, WorkerError};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -88,9 +90,7 @@ async fn destination_that_may_keep_nothing_is_refused_before_the_first_job() {
         let error = jobs.run(jobs.worker(9).dead_letter(destination)).await.unwrap_err();
         assert!(error.to_string().contains("`/queue/NAME`"), "{error}");
         let refused = SendError::Undeliverable(Undeliverable::NotAQueue);
-        assert!(
-            matches!(error, WorkerError::DeadLetter { job: None, forward } if forward == refused)
-        );
+        assert_matches!(error, WorkerError::DeadLetter { job: None, forward } if forward == refused);
         assert_eq!(jobs.left_in(QUEUE).await, ["ok 0"]);
     }
 }
@@ -121,7 +121,7 @@ async fn job_that_may_not_come_again_is_forwarded_after_one_lost_session_but_not
             drop(connection);
             let error = within_a_second(run).await.unwrap().unwrap_err();
             let unknown = SendError::Unknown { received: false };
-            assert!(matches!(error, WorkerError::DeadLetter { forward, .. } if forward == unknown));
+            assert_matches!(error, WorkerError::DeadLetter { forward, .. } if forward == unknown);
         } else {
             // The job belongs to the lost session, so it gets no ACK.
             assert_eq!((&*confirm_all(&mut connection).await, run.is_finished()), ("SEND", false));
@@ -144,7 +144,7 @@ async fn job_whose_dead_letter_ends_six_sessions_stops_the_worker() {
     assert!(connection.frame().await.starts_with("SEND"));
     drop(connection);
     let error = within_a_second(run).await.unwrap().unwrap_err();
-    assert!(matches!(error, WorkerError::DeadLetter { forward: SendError::Unknown { .. }, .. }));
+    assert_matches!(error, WorkerError::DeadLetter { forward: SendError::Unknown { .. }, .. });
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,7 @@
 //! Replays the ERROR frames of real servers, and checks what each does to a call.
 
+use std::assert_matches;
+
 use futures_util::future::join_all;
 use stomp_tokio::{Config, Error, ErrorClass, Profile, Resend, SendError};
 use tokio::time::{sleep, timeout};
@@ -80,7 +82,7 @@ async fn only_a_refusal_rejects_a_send_and_anything_else_can_be_resent() {
             peer.accept().await.confirm().await;
             let result = within_a_second(receipt).await;
             if matches!(error.class, "refusal" | "temporary") {
-                assert!(matches!(result, Err(SendError::Rejected { .. })), "{result:?} {error:?}");
+                assert_matches!(result, Err(SendError::Rejected { .. }), "{error:?}");
             } else {
                 assert_eq!(result, unless_refused, "{error:?}");
             }
@@ -288,7 +290,7 @@ async fn the_headers_that_artemis_repeats_do_not_affect_the_outcome() {
     for phrase in ["shutting down", "already connected", "failed to connect", "it's shut down"] {
         let error = format!("ERROR\nmessage:AMQ339011 note={phrase}\nreceipt-id:1\n\n\0");
         let result = send_answered_by(config().profile(Profile::Artemis), &error).await;
-        assert!(matches!(result, Err(SendError::Rejected { .. })), "{phrase}");
+        assert_matches!(result, Err(SendError::Rejected { .. }), "{phrase}");
     }
 }
 

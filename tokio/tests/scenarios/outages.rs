@@ -1,5 +1,7 @@
 //! Every call completes, even if there is no connection or the broker hangs.
 
+use std::assert_matches;
+
 use futures_util::FutureExt;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::{AckMode, CloseReason, EndReason, Error, Failure, Resend, SendError, Status};
@@ -130,7 +132,7 @@ async fn disconnect_ends_in_time_although_the_broker_reads_nothing() {
     let (sent, ()) = tokio::join!(client.send("/a").into_future(), client.disconnect());
     assert_eq!((sent, start.elapsed()), (Err(SendError::Closed), secs(60)));
     let failure = client.state().last_error.unwrap();
-    assert!(matches!(failure, Failure::Session { reason: CloseReason::TimedOut, .. }));
+    assert_matches!(failure, Failure::Session { reason: CloseReason::TimedOut, .. });
 }
 
 #[tokio::test(start_paused = true)]
@@ -233,7 +235,7 @@ async fn delivery_alone_stops_resetting_the_back_off_after_three_short_sessions(
                 "rejected send" => {
                     let receipt = client.send("/b").start().await;
                     connection.write("ERROR\nmessage:no\n\n\0").await;
-                    assert!(matches!(receipt.await, Err(SendError::Rejected { .. })));
+                    assert_matches!(receipt.await, Err(SendError::Rejected { .. }));
                 }
                 _ => {}
             }

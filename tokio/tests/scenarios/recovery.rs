@@ -1,5 +1,6 @@
 //! What an application does itself after a reconnect: fetch the state it has missed, or log in.
 
+use core::assert_matches;
 use core::time::Duration;
 
 use stomp_tokio::{
@@ -83,7 +84,7 @@ async fn resubscribe_overtakes_a_login_by_send() {
         tokio::join!(within_a_second(login), serve_after_login(&mut peer, "second"));
     assert!(!has_logged_in);
     run_until_idle().await;
-    assert!(matches!(news.end_reason(), Some(EndReason::Rejected { .. })), "{:?}", news.status());
+    assert_matches!(news.end_reason(), Some(EndReason::Rejected { .. }), "{:?}", news.status());
 }
 
 #[tokio::test(start_paused = true)]

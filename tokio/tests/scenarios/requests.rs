@@ -1,5 +1,6 @@
 //! Requests with a reply, and temporary queues.
 
+use core::assert_matches;
 use core::error::Error as _;
 
 use stomp_tokio::testing::Broker;
@@ -63,14 +64,14 @@ async fn a_request_that_can_get_no_reply_fails_at_once() {
     broker.refuse("/refused");
     let client = broker.config().connect().await.unwrap();
     let reserved_header = within_a_second(client.request("/a", "").header("reply-to", "/b")).await;
-    assert!(matches!(reserved_header, Err(Error::Refused(_))));
+    assert_matches!(reserved_header, Err(Error::Refused(_)));
     let (lost, ()) = tokio::join!(within_a_second(client.request("/a", "")), async {
         run_until_idle().await;
         broker.cut();
     });
     assert_eq!(lost.unwrap_err(), Error::ConnectionLost);
     let rejected = within_a_second(client.request("/refused", "")).await.unwrap_err();
-    assert!(matches!(&rejected, Error::Rejected { message, .. } if message == "access_refused"));
+    assert_matches!(&rejected, Error::Rejected { message, .. } if message == "access_refused");
     let client = broker.config().reply_queue("/refused").connect().await.unwrap();
     assert_eq!(within_a_second(client.request("/a", "")).await.unwrap_err(), rejected);
 }

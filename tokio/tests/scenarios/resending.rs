@@ -1,5 +1,6 @@
 //! How fast `AtLeastOnce` resends after lost sessions, and how many copies the broker stores.
 
+use core::assert_matches;
 use core::future::IntoFuture;
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -66,7 +67,7 @@ async fn messages_beside_a_poison_message_are_stored_at_most_four_times() {
 
         for (number, result) in results.iter().enumerate() {
             if poisoned.contains(&number) {
-                assert!(matches!(result, Err(SendError::Unknown { .. })), "{number}: {result:?}");
+                assert_matches!(result, Err(SendError::Unknown { .. }), "{number}");
             } else {
                 assert_eq!(*result, Ok(()), "{number} beside {poisoned:?}");
             }

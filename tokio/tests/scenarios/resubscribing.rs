@@ -1,5 +1,6 @@
 //! Subscriptions that the server refuses after a reconnect, and headers that change between sessions.
 
+use core::assert_matches;
 use core::sync::atomic::{AtomicU32, Ordering};
 
 use stomp_tokio::{Config, EndReason, Subscription, SubscriptionStatus};
@@ -61,7 +62,7 @@ async fn retries_stop_at_the_resubscribe_timeout() {
     assert_eq!(locked.end_reason(), None);
     sleep(secs(35)).await;
     let reason = locked.end_reason().unwrap();
-    assert!(matches!(reason, EndReason::Rejected { message, .. } if message == "resource_locked"));
+    assert_matches!(reason, EndReason::Rejected { message, .. } if message == "resource_locked");
     assert_eq!(free.end_reason(), None);
 }
 

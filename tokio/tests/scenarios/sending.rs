@@ -1,5 +1,7 @@
 //! The order of messages, and the results that their senders get.
 
+use std::assert_matches;
+
 use futures_util::future::{join_all, try_join_all};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use stomp_tokio::proto::Limits;
@@ -130,7 +132,7 @@ async fn flush_waits_until_a_message_without_receipt_is_written_and_reports_its_
 async fn content_length_can_be_left_out_unless_the_body_has_a_nul() {
     let (client, _peer, mut connection) = start(config()).await;
     let text = |body| client.send("/a").body(body).content_length(ContentLength::Omit).no_receipt();
-    assert!(matches!(text("a\0b").await, Err(SendError::Refused(_))));
+    assert_matches!(text("a\0b").await, Err(SendError::Refused(_)));
     text("text").await.unwrap();
     assert_eq!(connection.frame().await, "SEND\ndestination:/a\npersistent:true\n\ntext");
 }
@@ -251,7 +253,7 @@ async fn resent_message_that_times_out_does_not_block_the_next_one() {
 async fn receipt_header_of_the_application_is_refused() {
     let (client, _peer, mut connection) = start(config()).await;
     let result = within_a_second(client.send("/a").header("receipt", "mine")).await;
-    assert!(matches!(result, Err(SendError::Refused(_))), "{result:?}");
+    assert_matches!(result, Err(SendError::Refused(_)));
     assert_eq!(connection.frame().await, "");
 }
 

@@ -1,5 +1,6 @@
 //! Refusals of Spring's interceptors, which overtake the receipts of its relay's broker.
 
+use core::assert_matches;
 use core::time::Duration;
 
 use futures_util::future::join_all;
@@ -159,7 +160,7 @@ async fn refused_calls_end_no_subscription() {
             match call {
                 "subscribe" => {
                     let result = client.subscribe("/secret").await;
-                    assert!(matches!(result, Err(Error::Rejected { .. })), "{result:?}");
+                    assert_matches!(result, Err(Error::Rejected { .. }));
                 }
                 "send" => assert!(client.send("/secret").await.is_err()),
                 _ => client.send("/secret").no_receipt().await.unwrap(),
@@ -187,7 +188,7 @@ async fn calls_beside_a_refused_subscription_succeed() {
 async fn resent_message_is_rejected_once_it_is_alone() {
     let config = spring().resend(Resend::AtLeastOnce);
     let (client, subscriptions) = restore(config, &["/a"], STOCK).await;
-    assert!(matches!(client.send("/secret").await, Err(SendError::Rejected { .. })));
+    assert_matches!(client.send("/secret").await, Err(SendError::Rejected { .. }));
     sleep(secs(10)).await;
     assert_eq!(subscriptions[0].status(), SubscriptionStatus::Active);
 }
@@ -198,7 +199,7 @@ async fn new_subscriptions_after_a_refused_one_succeed() {
     sleep(secs(10)).await;
     let calls = ["/secret", "/b", "/c"].map(|name| client.subscribe(name).into_future());
     let results = join_all(calls).await;
-    assert!(matches!(results[..], [Err(Error::Rejected { .. }), Ok(_), Ok(_)]), "{results:?}");
+    assert_matches!(results[..], [Err(Error::Rejected { .. }), Ok(_), Ok(_)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -206,7 +207,7 @@ async fn refused_reply_queue_rejects_the_request() {
     let (client, _subscriptions) = restore(spring().reply_queue("/secret"), &["/a"], STOCK).await;
     sleep(secs(10)).await;
     let result = client.request("/b", "").await;
-    assert!(matches!(result, Err(Error::Rejected { .. })), "{result:?}");
+    assert_matches!(result, Err(Error::Rejected { .. }));
 }
 
 #[tokio::test(start_paused = true)]

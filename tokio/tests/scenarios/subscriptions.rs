@@ -1,5 +1,6 @@
 //! How a subscription begins, continues in the next session, and ends.
 
+use core::assert_matches;
 use core::pin::pin;
 
 use futures_util::FutureExt;
@@ -114,7 +115,7 @@ async fn id_prefetch_and_the_headers_of_unsubscribe_reach_the_broker() {
         [Some("2"), Some("7"), None],
         "in `auto` mode, Artemis would stall at the last"
     );
-    assert!(matches!(client.subscribe("/b").id("2").await, Err(Error::Refused(_))));
+    assert_matches!(client.subscribe("/b").id("2").await, Err(Error::Refused(_)));
     let (_other, frame) = connection.confirm_call(client.subscribe("/b")).await;
     assert_eq!(header(&frame, "id"), Some("3"));
     let unsubscribe = durable.unwrap().unsubscribe_with(&[("durable", "true")]);
@@ -229,7 +230,7 @@ async fn untaken_messages_are_returned_where_the_broker_would_keep_them() {
                         "unsubscribe" => jobs.unsubscribe().await.unwrap(),
                         "refused unsubscribe" => {
                             let result = jobs.unsubscribe_with(&[("id", "2")]).await;
-                            assert!(matches!(result, Err(Error::Refused(_))));
+                            assert_matches!(result, Err(Error::Refused(_)));
                         }
                         _ => drop(jobs),
                     }
@@ -456,11 +457,11 @@ async fn assert_reused_id_gets_no_late_message(server: &str) {
         jobs = new.unwrap();
         old_id = id.to_owned();
         assert_eq!(jobs.recv().await.unwrap().body(), "new");
-        assert!(matches!(subscribe().await, Err(Error::Refused(_))));
+        assert_matches!(subscribe().await, Err(Error::Refused(_)));
     }
     drop(connection);
     let _connection = peer.accept_as(server).await;
-    assert!(matches!(subscribe().await, Err(Error::Refused(_))));
+    assert_matches!(subscribe().await, Err(Error::Refused(_)));
 }
 
 #[tokio::test(start_paused = true)]

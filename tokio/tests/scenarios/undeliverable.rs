@@ -3,6 +3,7 @@
 //! The client counts the sessions that are lost while such a message, the suspect, is pending. From
 //! five, it reports a timeout as `Unknown`, so that the sender stops repeating the message.
 
+use core::assert_matches;
 use core::time::Duration;
 
 use stomp_tokio::{Backoff, Client, Config, Error, Message, Resend, SendError};
@@ -55,7 +56,7 @@ async fn assert_worker_skips(jobs: usize, limit: Duration, configure: impl Fn(Co
         for job in 0..jobs {
             let limit = if job == 0 { limit } else { limit.max(secs(210)) };
             let moved = timeout(limit, failed.recv()).await;
-            assert!(matches!(moved, Ok(Ok(_))), "seed {seed}, job {job}");
+            assert_matches!(moved, Ok(Ok(_)), "seed {seed}, job {job}");
         }
         assert_eq!(timeout(secs(60), results.recv()).await.unwrap().unwrap().body(), "LAST");
         assert!(!worker.is_finished());

@@ -1,5 +1,6 @@
 //! The HTTP request that opens a WebSocket, and the server's response to it.
 
+use core::assert_matches;
 use core::error::Error;
 use core::future::{pending, ready};
 use core::iter::successors;
@@ -279,11 +280,11 @@ async fn query_function_that_fails_or_hangs_fails_the_attempt_before_it_connects
     let (config, _) = Peer::attach(plain().connect_timeout(secs(3)));
     let fails = config.clone().websocket_query_from(|| ready(Err("sealed".to_owned())));
     let error = fails.connect().await.unwrap_err();
-    assert!(matches!(&error, ConnectError::Credentials(text) if text == "sealed"), "{error}");
+    assert_matches!(&error, ConnectError::Credentials(text) if text == "sealed");
 
     let start = Instant::now();
     let error = config.websocket_query_from(pending).connect().await.unwrap_err();
-    assert!(matches!(error, ConnectError::TimedOut), "{error}");
+    assert_matches!(error, ConnectError::TimedOut);
     assert_eq!(start.elapsed(), secs(3));
 }
 

@@ -1,6 +1,7 @@
 //! A waiting reader is woken once after each turn of the connection task that brings it messages,
 //! however that turn ends. Only a later receipt or reply wakes it earlier.
 
+use core::assert_matches;
 use core::future::ready;
 use core::task::{Context, Poll, Waker};
 use std::sync::{Arc, Mutex, mpsc};
@@ -175,7 +176,7 @@ async fn reader_is_woken_by_the_turn_that_ends_its_subscription() {
     run_until_idle().await;
     assert_eq!(reader.batches(), [3]);
     let reason = reader.subscription.lock().unwrap().end_reason();
-    assert!(matches!(reason, Some(EndReason::Overflow { .. })), "{reason:?}");
+    assert_matches!(reason, Some(EndReason::Overflow { .. }));
 }
 
 #[tokio::test(start_paused = true)]

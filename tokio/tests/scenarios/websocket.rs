@@ -1,5 +1,6 @@
 //! Liveness and messages of WebSocket connections.
 
+use core::assert_matches;
 use core::future::ready;
 use core::time::Duration;
 
@@ -155,10 +156,7 @@ async fn pong_is_no_heart_beat() {
     let mut watch = client.watch();
     let state = timeout(secs(185), watch.wait_for(|state| !state.is_connected())).await;
     let failure = state.unwrap().unwrap().last_error.clone().unwrap();
-    assert!(
-        matches!(failure, Failure::Session { reason: CloseReason::PeerSilent, .. }),
-        "{failure}"
-    );
+    assert_matches!(failure, Failure::Session { reason: CloseReason::PeerSilent, .. });
     assert_eq!(answered.await.unwrap(), 9);
 }
 

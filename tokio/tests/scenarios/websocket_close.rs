@@ -1,5 +1,6 @@
 //! What the client concludes from the way in which a server closes a WebSocket.
 
+use core::assert_matches;
 use core::error::Error as _;
 use core::future::IntoFuture;
 use std::io;
@@ -73,7 +74,7 @@ async fn close_before_connect_shows_the_error_of_tungstenite_once() {
         end(accept_async(peer.stream().await).await.unwrap(), Ending::Close(1000, "")).await;
     });
     let error = result.unwrap_err();
-    assert!(matches!(&error, ConnectError::Io(io) if io.kind() == io::ErrorKind::BrokenPipe));
+    assert_matches!(&error, ConnectError::Io(io) if io.kind() == io::ErrorKind::BrokenPipe);
     assert!(error.to_string().contains("after closing") && error.source().is_none(), "{error}");
 }
 
@@ -86,7 +87,7 @@ async fn invalid_websocket_frame_before_connect_is_not_retried() {
         socket.get_mut().write_all(&reserved_opcode).await.unwrap();
         socket
     });
-    assert!(matches!(result, Err(ConnectError::Io(io)) if io.kind() == io::ErrorKind::InvalidData));
+    assert_matches!(result, Err(ConnectError::Io(io)) if io.kind() == io::ErrorKind::InvalidData);
 }
 
 #[tokio::test(start_paused = true)]

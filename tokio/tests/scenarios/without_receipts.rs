@@ -1,5 +1,6 @@
 //! Servers that send no receipts, such as Spring's simple broker.
 
+use core::assert_matches;
 use core::time::Duration;
 
 use stomp_tokio::{
@@ -106,9 +107,10 @@ async fn refused_subscription_ends_and_spares_the_others() {
             for (subscription, name) in subscriptions.iter().zip(names) {
                 let status = subscription.status();
                 if name == "/secret" {
-                    assert!(
-                        matches!(status, SubscriptionStatus::Ended(EndReason::Rejected { .. })),
-                        "{error}: {status}"
+                    assert_matches!(
+                        status,
+                        SubscriptionStatus::Ended(EndReason::Rejected { .. }),
+                        "{error}"
                     );
                 } else {
                     assert_eq!(status, SubscriptionStatus::Active, "{error}: {name}");

@@ -1,5 +1,6 @@
 //! A worker consumes a job only if its handler succeeds, and stops without losing one.
 
+use core::assert_matches;
 use core::future::ready;
 use core::panic::AssertUnwindSafe;
 use core::pin::pin;
@@ -153,7 +154,7 @@ async fn delays_between_attempts_follow_the_backoff_and_the_job_keeps_its_place(
 async fn failure_finishes_the_running_jobs_and_starts_no_other() {
     let jobs = Jobs::new(&["ok 10", "bad 1", "bad 5", "ok 2"]).await;
     let result = jobs.run(jobs.worker(60).concurrency(3)).await;
-    assert!(matches!(result, Err(WorkerError::Job(FAILURE))), "{result:?}");
+    assert_matches!(result, Err(WorkerError::Job(FAILURE)));
     assert_eq!((jobs.starts(), jobs.start.elapsed()), (vec![0; 3], secs(10)));
     assert_eq!(jobs.left_in(QUEUE).await, ["bad 1", "bad 5", "ok 2"]);
 }
@@ -265,7 +266,7 @@ async fn panic_is_not_hidden_by_an_error_a_refused_dead_letter_or_an_outage() {
 async fn timeout_limits_each_attempt_and_counts_as_its_failure() {
     let jobs = Jobs::new(&["ok 9", "ok 11"]).await;
     let error = jobs.run(jobs.worker(60).timeout(secs(10)).attempts(2)).await.unwrap_err();
-    assert!(matches!(error, WorkerError::TimedOut), "{error:?}");
+    assert_matches!(error, WorkerError::TimedOut);
     assert_eq!(error.to_string(), "job failed: the handler timed out");
     assert_eq!((jobs.starts(), jobs.start.elapsed().as_secs()), (vec![0, 9, 19], 29));
     assert_eq!(jobs.left_in(QUEUE).await, ["ok 11"]);
@@ -352,13 +353,13 @@ async fn refused_or_ended_subscription_stops_the_worker_with_its_cause() {
         sleep(secs(1)).await;
         jobs.client.disconnect().await;
     });
-    assert!(matches!(result, Err(WorkerError::Ended(EndReason::Closed))), "{result:?}");
+    assert_matches!(result, Err(WorkerError::Ended(EndReason::Closed)));
     assert_eq!((jobs.start.elapsed(), jobs.left_in(QUEUE).await.len()), (secs(9), 1));
 
     let jobs = Jobs::new(&[]).await;
     jobs.broker.refuse(QUEUE);
     let result = jobs.run(jobs.worker(60)).await;
-    assert!(matches!(result, Err(WorkerError::Client(Error::Rejected { .. }))), "{result:?}");
+    assert_matches!(result, Err(WorkerError::Client(Error::Rejected { .. })));
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,6 +3,7 @@
 //!
 //! `STOMP_TEST_FULL=1` uses the default `max_parked_len`, and `--nocapture` prints the figures.
 
+use core::assert_matches;
 use core::future::ready;
 use core::time::Duration;
 use std::sync::Mutex;
@@ -102,7 +103,7 @@ impl Topics {
             self.sent += 1;
         }
         for feed in &self.feeds {
-            assert!(matches!(feed.end_reason(), Some(EndReason::Overflow { .. })));
+            assert_matches!(feed.end_reason(), Some(EndReason::Overflow { .. }));
         }
     }
 

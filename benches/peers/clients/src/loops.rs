@@ -1,6 +1,7 @@
 //! The measured loops, written once for each client.
 
 use std::any::Any;
+use std::assert_matches;
 use std::cell::Cell;
 use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
@@ -355,7 +356,7 @@ async fn async_stomp(
                 client.flush().await.unwrap();
                 let mut next = Some(client.next().await);
                 while let Some(frame) = next {
-                    assert!(matches!(frame.unwrap().unwrap().content, FromServer::Receipt { .. }));
+                    assert_matches!(frame.unwrap().unwrap().content, FromServer::Receipt { .. });
                     confirmed += 1;
                     next = client.next().now_or_never();
                 }

@@ -1,5 +1,6 @@
 //! The client over WebSocket, against a scripted broker.
 
+use std::assert_matches;
 use std::io::Write;
 use std::net::{Shutdown, TcpStream};
 use std::thread;
@@ -62,7 +63,7 @@ fn websocket_client_closes_after_an_error() {
     let (program, mut broker) = upgrade(Some("v12.stomp"));
     play(&mut broker, SessionStage::ConnectRead);
     broker.send(Message::text("ERROR\nmessage:no\n\n\0")).unwrap();
-    assert!(matches!(broker.read(), Ok(Message::Close(_))));
+    assert_matches!(broker.read(), Ok(Message::Close(_)));
     let _ = broker.flush();
     drop(broker);
     assert_prints(&program.end(), false, &[r#"broker reported "no""#], "an ERROR");
@@ -75,7 +76,7 @@ fn websocket_client_reports_a_version_that_differs_from_the_subprotocol() {
     broker.send(Message::text("CONNECTED\nversion:1.2\n\n\0")).unwrap();
     // If the broker stays silent, as in the full run, the program waits for its close timeout.
     if stomp_test::quick_or_full(true, false) {
-        assert!(matches!(broker.read(), Ok(Message::Close(_))));
+        assert_matches!(broker.read(), Ok(Message::Close(_)));
         let _ = broker.flush();
         broker.get_mut().shutdown(Shutdown::Write).unwrap();
     }

@@ -7,6 +7,7 @@ mod settings;
 mod subscriptions;
 
 use alloc::collections::BTreeMap;
+use core::assert_matches;
 use core::mem;
 use core::time::Duration;
 
@@ -135,7 +136,7 @@ impl App {
         let receipts = unconfirmed.iter().map(|request| request.receipt);
         assert!(receipts.eq(mem::take(&mut self.pending).into_keys()));
         assert_eq!(self.client.reconnect(self.settings.config(), now), Ok(unconfirmed));
-        assert!(matches!(self.client.poll_io(now), Io::Wait { write: true, .. }));
+        assert_matches!(self.client.poll_io(now), Io::Wait { write: true, .. });
         self.network = Network::new(FrameEnd::Nul, now);
         self.is_closed = false;
         self.handles = self.subscriptions.reconnect();

@@ -1,5 +1,6 @@
 //! Every way in which the broker's side ends, as a stomp-tokio sender with `AtLeastOnce` sees it.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -133,7 +134,7 @@ async fn first_connect_is_repeated_after_an_outage_but_not_after_a_refusal() {
     }
     let (config, _) = config("CONNECT", Writes("ERROR\nmessage:Bad CONNECT\n\n\0"), 1);
     let error = config.connect().await.unwrap_err();
-    assert!(matches!(error, ConnectError::Refused(_)), "{error}");
+    assert_matches!(error, ConnectError::Refused(_));
 }
 
 #[tokio::test(start_paused = true)]

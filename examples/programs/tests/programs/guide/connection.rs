@@ -1,5 +1,6 @@
 //! A blocking connection whose frames a test can change, and which it can cut at any frame.
 
+use std::assert_matches;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
@@ -38,7 +39,7 @@ impl Connection {
         // The timeout lets the client check its deadlines.
         self.socket.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
         let event = self.next_event(Some);
-        assert!(matches!(event, Event::Connected(_)), "{event:?}");
+        assert_matches!(event, Event::Connected(_));
     }
 
     pub(super) fn now(&self) -> Duration {

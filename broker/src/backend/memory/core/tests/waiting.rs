@@ -1,5 +1,7 @@
 //! Tests of the order in which waiting requests are served, and of workers that send.
 
+use core::assert_matches;
+
 use fastrand::Rng;
 
 use super::capacity::{Decision, Demand};
@@ -242,7 +244,7 @@ fn random_operations_leave_no_fitting_request_waiting() {
                 let demand =
                     Demand { name, queue: store.queue_named(name), bytes: first.shortage.bytes };
                 let decision = store.decide(&first.sender, first.shortage.total, demand);
-                assert!(matches!(decision, Decision::Wait(_)), "seed {seed}: {:?}", first.shortage);
+                assert_matches!(decision, Decision::Wait(_), "seed {seed}: {:?}", first.shortage);
             }
         }
         for (session, unacknowledged) in clients {
