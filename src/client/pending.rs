@@ -82,8 +82,8 @@ impl<T> PendingMap<T> {
 
     /// Moves the entries below `number` from the queue to the tree.
     fn overtake(&mut self, number: u64) {
-        while self.queue.front().is_some_and(|(first, _)| *first < number) {
-            self.overtaken.extend(self.queue.pop_front());
+        while let Some((first, value)) = self.queue.pop_front_if(|(first, _)| *first < number) {
+            self.overtaken.insert(first, value);
         }
     }
 }

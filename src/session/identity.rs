@@ -12,18 +12,19 @@ pub(crate) struct Identity(Owner);
 
 #[cfg(target_has_atomic = "32")]
 impl Identity {
-    #[cfg(target_has_atomic = "64")]
     pub(crate) fn new() -> Self {
-        use core::sync::atomic::{AtomicU64, Ordering};
-        static NEXT: AtomicU64 = AtomicU64::new(1);
-        Self(Owner(NEXT.fetch_add(1, Ordering::Relaxed)))
-    }
+        use core::sync::atomic::{self, Ordering};
 
-    #[cfg(not(target_has_atomic = "64"))]
-    pub(crate) fn new() -> Self {
-        use core::sync::atomic::{AtomicU32, Ordering};
-        static NEXT: AtomicU32 = AtomicU32::new(1);
-        Self(Owner(NEXT.fetch_add(1, Ordering::Relaxed).into()))
+        cfg_select! {
+            target_has_atomic = "64" => {
+                static NEXT: atomic::AtomicU64 = atomic::AtomicU64::new(1);
+                Self(Owner(NEXT.fetch_add(1, Ordering::Relaxed)))
+            }
+            _ => {
+                static NEXT: atomic::AtomicU32 = atomic::AtomicU32::new(1);
+                Self(Owner(NEXT.fetch_add(1, Ordering::Relaxed).into()))
+            }
+        }
     }
 
     pub(crate) fn owner(&self) -> Owner {

@@ -236,8 +236,7 @@ impl Pipe {
 
     fn append_arrived(&mut self, first: Bytes, now: Duration) -> Bytes {
         let mut all = BytesMut::from(first);
-        while self.in_flight.front().is_some_and(|(at, _)| *at <= now) {
-            let (_, bytes) = self.in_flight.pop_front().expect("a front entry");
+        while let Some((_, bytes)) = self.in_flight.pop_front_if(|(at, _)| *at <= now) {
             all.extend_from_slice(&bytes);
         }
         all.freeze()

@@ -74,13 +74,9 @@ impl<T: Transport> ReadAhead<T> {
             if self.len >= max_len || self.end.is_some() {
                 return reads > 0;
             }
-            let has_space =
-                |last: &Chunk| last.bytes.capacity() - last.bytes.len() >= CHUNK_LEN / 4;
-            let last = if self.chunks.back().is_some_and(has_space) {
-                self.chunks.pop_back()
-            } else {
-                None
-            };
+            let last = self
+                .chunks
+                .pop_back_if(|last| last.bytes.capacity() - last.bytes.len() >= CHUNK_LEN / 4);
             self.len -= last.as_ref().map_or(0, Chunk::parked_len);
             let mut chunk = last.unwrap_or_else(Chunk::new);
             let offset = chunk.bytes.len();
