@@ -454,8 +454,7 @@ impl Routes {
             return if is_late { Ok(()) } else { Err("unknown subscription".into()) };
         };
         let delivery = Delivery::relay_frame(message.as_frame()).build();
-        let token = message.token().map(|token| token.to_compact());
-        let result = client.deliver(id, &delivery, token);
+        let result = client.deliver(id, &delivery, message.token());
         match result.map_err(|refused| refused.error) {
             // The client is leaving or has unsubscribed, and may still wait for receipts.
             Ok(_)

@@ -14,15 +14,32 @@ fn ack_headers_follow_the_version() {
             ended.subscribe_and_unsubscribe("0", mode);
             for mut app in [ClientEnd::subscribed(version, mode), ended] {
                 let token = app.token(message("0", "m"));
-                assert_eq!(token.to_compact(), token);
                 assert_eq!(app.receive(message("0", "later").repeat(20)).len(), 20);
                 app.client.ack(&token).unwrap();
-                app.client.nack(&token.to_compact()).unwrap();
+                app.client.nack(&token.clone()).unwrap();
                 assert_eq!(
                     app.written(),
                     ["ACK", "NACK"].map(|command| format!("{command}\n{lines}\n\0"))
                 );
             }
+        }
+    }
+}
+
+#[test]
+fn ack_has_the_whole_id_at_any_length() {
+    for version in Version::ALL {
+        let mut app = ClientEnd::subscribed(version, AckMode::Client);
+        for len in 1..200 {
+            let id = "m".repeat(len);
+            let token = app.token(message("0", &id));
+            app.client.ack(&token).unwrap();
+            let lines = match version {
+                V1_0 => format!("message-id:{id}"),
+                V1_1 => format!("subscription:0\nmessage-id:{id}"),
+                V1_2 => format!("id:ack-{id}"),
+            };
+            assert_eq!(app.written(), [format!("ACK\n{lines}\n\n\0")]);
         }
     }
 }

@@ -170,10 +170,7 @@ impl App {
             Event::Message(message) => {
                 self.settings.check_message(&message, self.client.version().unwrap());
                 self.subscriptions.check_message(&message);
-                if let Some(token) = message.token() {
-                    assert_eq!(token.to_compact(), token);
-                    self.tokens.push(token);
-                }
+                self.tokens.extend(message.token());
             }
             Event::Receipt(id) => {
                 self.answered(id);
