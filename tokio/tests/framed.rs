@@ -132,7 +132,10 @@ async fn eof_inside_a_frame_is_reported_after_the_complete_frames() {
         let mut framed = connection(Codec::client().with_version(Version::V1_2), &input);
         framed.next().await.unwrap().unwrap();
         let error = framed.next().await.unwrap().unwrap_err();
-        assert_matches!(error, CodecError::Decode(cause) if cause.kind == DecodeErrorKind::Truncated);
+        assert_matches!(
+            error,
+            CodecError::Decode(cause) if cause.kind == DecodeErrorKind::Truncated
+        );
         assert_eq!(io::Error::from(error).kind(), io::ErrorKind::UnexpectedEof);
     }
 }

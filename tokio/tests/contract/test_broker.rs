@@ -163,7 +163,10 @@ async fn stopped_broker_refuses_connections_and_keeps_messages() {
     sleep(Duration::from_secs(60)).await;
     assert_eq!(counts(), (1, 0));
     let result = broker.config().connect().await;
-    assert_matches!(result, Err(ConnectError::Io(error)) if error.kind() == ErrorKind::ConnectionRefused);
+    assert_matches!(
+        result,
+        Err(ConnectError::Io(error)) if error.kind() == ErrorKind::ConnectionRefused
+    );
     assert_eq!(broker.open().read(&mut [0]).await.unwrap(), 0);
 
     broker.start();

@@ -90,7 +90,10 @@ async fn destination_that_may_keep_nothing_is_refused_before_the_first_job() {
         let error = jobs.run(jobs.worker(9).dead_letter(destination)).await.unwrap_err();
         assert!(error.to_string().contains("`/queue/NAME`"), "{error}");
         let refused = SendError::Undeliverable(Undeliverable::NotAQueue);
-        assert_matches!(error, WorkerError::DeadLetter { job: None, forward } if forward == refused);
+        assert_matches!(
+            error,
+            WorkerError::DeadLetter { job: None, forward } if forward == refused
+        );
         assert_eq!(jobs.left_in(QUEUE).await, ["ok 0"]);
     }
 }
