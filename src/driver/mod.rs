@@ -150,9 +150,9 @@ impl<S: Session, T: Transport> Driver<S, T> {
     /// No events are consumed, so the inbox can fill. A flush can then wait indefinitely for a peer
     /// that is blocked or frozen.
     ///
-    /// Success does not mean that the peer has read the frames, and dropping the connection can
-    /// still lose them. A client should [`disconnect`](crate::Client::disconnect) and wait for
-    /// `Closed` first.
+    /// It can return `Ok` after the peer has left. Only a receipt proves delivery. Dropping the
+    /// connection can lose flushed frames too, so a client should
+    /// [`disconnect`](crate::Client::disconnect) and wait for `Closed` first.
     ///
     /// # Errors
     ///

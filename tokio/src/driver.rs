@@ -200,6 +200,8 @@ impl<S: Session<Instant = Instant>, T: Transport> Driver<S, T> {
 
     /// Writes and flushes all queued frames, for example before a long job. It is cancel safe.
     ///
+    /// It can return `Ok` after the peer has left. Only a receipt proves delivery.
+    ///
     /// # Errors
     ///
     /// See [`poll_flush`](driver::Driver::poll_flush), which also explains how long this can wait.

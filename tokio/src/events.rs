@@ -29,19 +29,13 @@ pub struct State {
     /// The CONNECTED frame of the latest session, or `None` before the first.
     pub connected_frame: Option<Frame>,
     pub(crate) connected_body: ConnectedBody,
-    /// Whether the broker sent the receipt for DISCONNECT, which proves that it received every earlier
-    /// frame of the last session. It is `false` until the status is [`Status::Closed`].
+    /// Whether the broker sent the receipt for DISCONNECT, which proves that it received every
+    /// frame of the last session. It may still refuse a message, which only that message's
+    /// [receipt](crate::Config::receipts) rules out.
     ///
-    /// If it stays `false`, [`last_error`](Self::last_error) has the reason, unless there was no
-    /// session to end, or the broker closed the connection normally instead of replying. A
-    /// WebSocket that ends without a Close message, or with a code other than 1000, is an error.
-    /// RabbitMQ's does that if messages arrive during DISCONNECT.
-    ///
-    /// It proves nothing about earlier sessions. [`flush`](crate::Client::flush) reports frames that one of
-    /// them left unwritten.
-    ///
-    /// Received does not mean accepted: RabbitMQ can confirm DISCONNECT before it refuses a message to a
-    /// missing exchange. To learn the outcome of a message, request its [receipt](crate::Config::receipts).
+    /// If it is `false` after `disconnect`, [`last_error`](Self::last_error) has the reason, unless
+    /// there was no session or the broker closed the connection normally. RabbitMQ's WebSocket ends
+    /// with an error if messages arrive during DISCONNECT.
     pub is_disconnect_confirmed: bool,
 }
 

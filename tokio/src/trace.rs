@@ -10,12 +10,9 @@ use stomp_proto::{CloseReason, Command, Frame, Limits, MalformedHeader, Outbox, 
 use tracing::{Level, enabled, trace};
 
 const TARGET: &str = "stomp_tokio::frames";
-/// How many bytes of a body or of a header value are shown.
 const MAX_SHOWN_LEN: usize = 128;
-/// The headers that are hidden in every frame.
 const CREDENTIALS: [&str; 3] = ["login", "passcode", "authorization"];
 
-/// Logs the frame that caused an event.
 pub(crate) fn received(event: &Event, is_connected: bool) {
     if !enabled!(target: TARGET, Level::TRACE) {
         return;
@@ -67,7 +64,6 @@ pub(crate) fn sending(outbox: &Outbox, mut skipped: usize) {
     }
 }
 
-/// Formats a frame on one line.
 struct Redacted<'a> {
     frame: &'a Frame,
     /// `false` while an ERROR would be the response to CONNECT.

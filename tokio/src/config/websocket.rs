@@ -30,9 +30,8 @@ impl Config {
     /// Sets a function that supplies [headers](Self::websocket_header) for the HTTP request that
     /// opens a WebSocket. They replace fixed ones of the same name.
     ///
-    /// It is called for each attempt, and can fail it, like that of
-    /// [`credentials`](Self::credentials). It runs after that one and that of
-    /// [`headers_from`](Self::headers_from), so fetch a token that they share in `headers_from`.
+    /// It runs for each attempt and can fail it, like [`credentials`](Self::credentials). It runs
+    /// after that and [`headers_from`](Self::headers_from), so fetch a shared token there.
     pub fn websocket_headers_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
@@ -42,13 +41,8 @@ impl Config {
         self
     }
 
-    /// Sets a function that supplies parameters for the query of the WebSocket URL, as names and values.
-    ///
-    /// It is called like that of [`websocket_headers_from`](Self::websocket_headers_from), and
-    /// after it. It counts towards the [`connect_timeout`](Self::connect_timeout).
-    ///
-    /// Return the parameters unencoded. The client percent-encodes them, and appends them to every
-    /// WebSocket [address](Self::or), in place of its parameters of the same name.
+    /// Sets a function that supplies parameters for the query of each WebSocket URL. They replace
+    /// those of the same name.
     ///
     /// ```
     /// use stomp_tokio::Config;
@@ -59,9 +53,11 @@ impl Config {
     /// # Ok::<(), stomp_tokio::AddressError>(())
     /// ```
     ///
-    /// The client does not log the values, and errors omit
-    /// [a server's text](ConnectError::server_text) that could repeat them. A STOMP ERROR frame is
-    /// reported as the server sent it.
+    /// Return them unencoded. The function runs like
+    /// [`websocket_headers_from`](Self::websocket_headers_from) and after it, within the
+    /// [`connect_timeout`](Self::connect_timeout).
+    ///
+    /// The client does not log the values, but reports an ERROR frame as the server sent it.
     pub fn websocket_query_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
@@ -71,10 +67,11 @@ impl Config {
         self
     }
 
-    /// Splits outgoing frames into WebSocket messages of at most `len` bytes; at least 4.
+    /// Splits outgoing frames into WebSocket messages of at most `len` bytes; at least 4. Default:
+    /// 8,000 for Spring, 64,000 for Artemis, and otherwise no limit.
     ///
-    /// Use it if the server closes the connection with code 1009. ActiveMQ Classic cannot reassemble frames.
-    /// Default: one message per frame, unless the [`Profile`](crate::Profile) has a limit.
+    /// Use it if the server closes the connection with code 1009. ActiveMQ Classic cannot
+    /// reassemble frames.
     pub fn websocket_max_message_len(mut self, len: usize) -> Self {
         self.websocket.max_message_len = Some(len);
         self
@@ -91,7 +88,6 @@ impl Config {
 }
 
 impl Settings {
-    /// Returns the HTTP headers for one WebSocket handshake.
     pub(crate) async fn headers(&self) -> Result<Vec<(String, String)>, ConnectError> {
         let mut headers = self.headers.clone();
         if let Some(source) = &self.header_source {
@@ -100,7 +96,6 @@ impl Settings {
         Ok(headers)
     }
 
-    /// Returns the application's query parameters for one WebSocket handshake.
     pub(crate) async fn parameters(&self) -> Result<Vec<(String, String)>, ConnectError> {
         match &self.query_source {
             Some(source) => source().await.map_err(ConnectError::Credentials),

@@ -30,7 +30,6 @@ use crate::profile::Peer;
 use crate::trace;
 use crate::transport::{ByteStream, Received, Transport};
 
-/// An open connection to a broker.
 pub(crate) struct Connection {
     framing: Framing,
     subprotocol: Option<Version>,
@@ -91,7 +90,6 @@ impl Connection {
         Self { framing, subprotocol, quick_ack, logged_len: 0 }
     }
 
-    /// Returns the version that the WebSocket handshake selected.
     pub(crate) fn subprotocol(&self) -> Option<Version> {
         self.subprotocol
     }

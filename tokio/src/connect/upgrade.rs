@@ -59,6 +59,7 @@ pub(super) async fn upgrade(
             is_http_1_0 = true;
         }
         match Response::try_parse(&input) {
+            // An interim response, such as HTTP 103, counts as a refusal too.
             Ok(Some(parsed)) => break parsed,
             Ok(None) if input.len() <= config.limits.max_connect_head_len => {}
             Ok(None) => return Err(invalid("HTTP response is longer than `max_connect_head_len`")),
@@ -144,7 +145,6 @@ fn check(response: &Response, request: &Request, config: &Config) -> io::Result<
     }
 }
 
-/// Returns the first line of a body, whose start is in `input`.
 async fn first_line_of_body(
     socket: &mut Box<dyn AsyncSocket>,
     response: &Response,

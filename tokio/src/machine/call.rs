@@ -21,7 +21,6 @@ pub(crate) enum Instruction {
     /// An [`Operation::Subscribe`] and the queue for its messages. The subscription has the key of
     /// the call.
     Subscribe(Call, Arc<MessageQueue>),
-    /// An [`Operation::Send`] and the channel for its reply.
     Request(Call, oneshot::Sender<Result<ReceivedMessage, Error>>),
     /// Drains the subscription with this key. The call unsubscribes, unless messages must be
     /// acknowledged first.
@@ -80,7 +79,6 @@ pub(crate) enum Operation {
     },
 }
 
-/// The contents of an ACK or NACK.
 #[derive(Clone)]
 pub(crate) struct Settlement {
     pub(crate) verdict: Verdict,
@@ -107,7 +105,6 @@ impl Call {
         Self { key, operation, deadline: None, reply: None }
     }
 
-    /// Returns whether a caller still waits for the result.
     pub(crate) fn is_awaited(&self) -> bool {
         self.reply.as_ref().is_some_and(|reply| !reply.is_closed())
     }
@@ -122,7 +119,6 @@ impl Call {
         self.reply.is_none() && matches!(self.operation, Operation::Subscribe(_))
     }
 
-    /// Returns whether this is an ACK or NACK outside of any transaction, for a message of this subscription.
     pub(crate) fn settles_for(&self, subscription: Key) -> bool {
         matches!(&self.operation, Operation::Settle(ack) if ack.ticket.subscription() == subscription)
     }
@@ -184,7 +180,6 @@ impl Operation {
 }
 
 impl Settlement {
-    /// Creates a plain ACK.
     pub(crate) fn ack(ticket: Arc<Ticket>) -> Self {
         Self {
             verdict: Verdict::Ack,

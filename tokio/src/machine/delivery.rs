@@ -49,7 +49,6 @@ impl Machine {
         self.store(key, delivery, is_idle, excess);
     }
 
-    /// Puts a message into its subscription's queue. See [`put`](crate::handoff::message_queue::MessageQueue::put).
     pub(super) fn store(
         &mut self,
         key: Key,

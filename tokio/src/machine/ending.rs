@@ -26,7 +26,6 @@ use crate::status::SubscriptionStatus;
 /// but only after 30 s, and accepts the subscription once it has recovered.
 const MAX_DENIAL_DELAY: Duration = Duration::from_secs(10);
 
-/// What becomes of a call that was pending.
 struct Decided {
     key: Key,
     sent: Sent,

@@ -26,7 +26,6 @@ use super::subscription::Subscriptions;
 use super::{Machine, TransportState};
 use crate::handoff::message_queue::Pause;
 
-/// Whether the connection task takes the next frame.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
     On,
@@ -75,7 +74,6 @@ impl Machine {
         }
     }
 
-    /// Decides whether to take the next frame. The table above summarizes the rules.
     pub(super) fn decide_reading(&mut self, waiter: Waiter, now: Instant) -> Reading {
         let Some(session) = self.connection.session() else { return Reading::On };
         if session.transport == TransportState::Ending || self.has_waiting_call(session) {

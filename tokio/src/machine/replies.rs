@@ -17,7 +17,6 @@ pub(super) const TEMP_QUEUE: &str = "/temp-queue/";
 /// How many bytes of replies are kept until the application subscribes to their temporary queue.
 const MAX_EARLY_LEN: usize = 1 << 20;
 
-/// The replies that arrived before the application subscribed to their temporary queue.
 #[derive(Default)]
 pub(super) struct EarlyReplies {
     replies: VecDeque<ReceivedMessage>,
@@ -45,7 +44,6 @@ impl Replies {
         self.waiting.is_empty()
     }
 
-    /// Adds `reply-to` and `correlation-id` to a request.
     pub(super) fn add_headers(
         &self,
         key: Key,
@@ -79,7 +77,6 @@ impl Replies {
         self.answer(key, Ok(delivery));
     }
 
-    /// Passes a reply or an error to the request with this key, if it is still waiting.
     pub(super) fn answer(&mut self, key: Key, result: Result<ReceivedMessage, Error>) {
         if let Some(reply) = self.waiting.remove(&key) {
             let _ = reply.send(result);
@@ -114,7 +111,6 @@ impl EarlyReplies {
         self.replies.push_back(reply);
     }
 
-    /// Removes the replies that `is_wanted` selects.
     pub(super) fn take(&mut self, is_wanted: impl Fn(&Frame) -> bool) -> VecDeque<ReceivedMessage> {
         let (taken, kept) = self.replies.drain(..).partition(|reply| is_wanted(&reply.frame));
         self.replies = kept;

@@ -15,7 +15,6 @@ use super::ledger::Stage;
 
 const SLOW_CALL: Duration = Duration::from_secs(30);
 
-/// The oldest call of the application.
 #[derive(Clone, Copy)]
 pub(super) struct OldestCall {
     key: Key,

@@ -119,12 +119,10 @@ impl Subscriptions {
         self.by_key.iter().map(|(key, subscription)| (*key, subscription))
     }
 
-    /// Returns the keys of the subscriptions that have this life.
     pub(super) fn keys(&self, life: Life) -> Vec<Key> {
         self.iter().filter(|(_, other)| other.life == life).map(|(key, _)| key).collect()
     }
 
-    /// Returns whether the application reads this destination as an anycast queue.
     pub(super) fn reads_as_anycast(&self, destination: &str) -> bool {
         self.by_key.values().any(|Subscription { options, .. }| {
             options.destination == destination
@@ -136,13 +134,11 @@ impl Subscriptions {
         self.by_id.get(id).copied()
     }
 
-    /// Returns the next number that is not an id here, and for which `is_used` is `false`.
     pub(super) fn free_id(&self, is_used: impl Fn(&str) -> bool) -> String {
         let mut ids = (self.last_number + 1..).map(|number| number.to_string());
         ids.find(|id| !self.by_id.contains_key(id) && !is_used(id)).unwrap_or_default()
     }
 
-    /// Records the id of a SUBSCRIBE.
     pub(super) fn set_id(&mut self, key: Key, id: String) {
         let Some(subscription) = self.by_key.get_mut(&key) else { return };
         if subscription.id.is_none() {
@@ -180,7 +176,6 @@ impl Subscriptions {
         }
     }
 
-    /// Gives a subscription the last turn.
     pub(super) fn give_turn(&mut self, key: Key, now: Instant) {
         let Some(subscription) = self.by_key.get_mut(&key) else { return };
         match subscription.life {

@@ -13,7 +13,6 @@ use super::{OwnedHeaders, Peer, value_of};
 static FRAME_WITH_LENGTH: LazyLock<Frame> =
     LazyLock::new(|| Frame::builder(Command::Send).header("content-length", "0").build());
 
-/// The contents of a SEND.
 pub(crate) struct OutgoingMessage {
     pub(crate) destination: String,
     pub(crate) headers: OwnedHeaders,
@@ -28,7 +27,6 @@ pub(crate) struct OutgoingMessage {
     pub(crate) may_miss_topic_queue: bool,
 }
 
-/// Whether a message asks for a receipt if it goes through Spring's relay.
 #[derive(Clone, Copy)]
 enum RelayReceipt {
     /// If the relay usually passes on its destination, and the client has no setting for receipts.

@@ -18,10 +18,8 @@ const MANUAL_PREFETCH: u16 = 1000;
 /// The headers that name a durable subscription on ActiveMQ Classic and Artemis.
 const DURABLE_NAMES: [&str; 2] = ["activemq.subscriptionName", "durable-subscription-name"];
 
-/// The function given to `Subscribe::headers_from`.
 type HeaderSource = Box<dyn Fn() -> OwnedHeaders + Send + Sync>;
 
-/// When the messages of a subscription are acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Acking {
     /// When the application does so, if the destination may be a queue. It must not forget to.
@@ -32,14 +30,12 @@ pub(crate) enum Acking {
     Chosen(AckMode),
 }
 
-/// What each SUBSCRIBE of a subscription is built from.
 #[derive(Default)]
 pub(crate) struct SubscribeOptions {
     pub(crate) destination: String,
     pub(crate) id: Option<String>,
     pub(crate) acking: Acking,
     pub(crate) prefetch: Option<u16>,
-    /// How many jobs a worker runs at a time, if the subscription belongs to one.
     pub(crate) concurrency: Option<u16>,
     /// Whether the default mode also applies to a topic, because a worker has chosen to acknowledge.
     pub(crate) acks_topics: bool,
@@ -56,13 +52,11 @@ impl SubscribeOptions {
     }
 }
 
-/// How a subscription works in one session.
 pub(crate) struct Plan {
     pub(crate) ack_mode: AckMode,
     /// The limit of unacknowledged messages that `headers` request.
     pub(crate) prefetch: Option<u16>,
     pub(crate) headers: OwnedHeaders,
-    /// Whether the messages that can no longer be acknowledged are kept from the reader.
     pub(crate) discards_stale: bool,
 }
 

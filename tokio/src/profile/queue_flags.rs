@@ -7,7 +7,6 @@ pub(super) struct QueueFlags {
     pub(super) durable: Option<bool>,
     pub(super) auto_delete: Option<bool>,
     pub(super) exclusive: Option<bool>,
-    /// Whether `x-queue-name` names the queue.
     pub(super) has_name: bool,
     pub(super) is_quorum: bool,
 }

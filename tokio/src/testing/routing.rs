@@ -15,7 +15,6 @@ pub(super) fn owner(queue: &str) -> Option<u64> {
     owner.parse().ok()
 }
 
-/// Returns whether a subscription to `pattern` receives the messages of `topic`.
 pub(super) fn matches(pattern: &str, topic: &str) -> bool {
     let (Some(pattern), Some(topic)) = (pattern.strip_prefix(TOPIC), topic.strip_prefix(TOPIC))
     else {

@@ -24,7 +24,6 @@ const OPEN_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct DeadLetters {
     worker: Client,
-    /// The destination of the worker's subscription.
     source: String,
     queue: String,
     /// The first letter of a connection keeps this locked, so that a refusal can only be about it.
@@ -85,7 +84,6 @@ impl DeadLetters {
         }
     }
 
-    /// Disconnects the second connection, if there is one.
     pub(super) async fn close(&self) {
         let connection = mem::replace(&mut *self.connection.lock().await, Connection::Closed);
         if let Connection::Open { route, .. } = connection

@@ -10,7 +10,6 @@ const MAX_ERROR_LEN: usize = 500;
 
 pub(super) type Panic = Box<dyn Any + Send>;
 
-/// Why a job has no result.
 pub(super) enum Cause<E> {
     Error(E),
     TimedOut,

@@ -20,6 +20,9 @@ use crate::error::CallError;
 
 /// After this many [suspicious losses](Ledger::suspicious_losses), a suspect that times out is
 /// assumed to be what ends the sessions. `TimedOut` would invite its sender to retry forever.
+// With `Config::recommended`, that delays the later messages by up to a minute, or 3.5 minutes if
+// the back-off is already at its maximum. Each address that does not answer adds up to six times
+// the `connect_timeout`.
 const MAX_SUSPICIOUS_LOSSES: u8 = 5;
 
 #[derive(Default)]
@@ -30,13 +33,11 @@ pub(super) struct Ledger {
     awaiting_slot: BTreeSet<Key>,
     /// When each call times out. All calls have the same timeout, so these arrive in order.
     deadlines: SortedQueue<(Instant, Key), ()>,
-    /// When each message expires, if it can.
     expiries: BTreeSet<(Instant, Key)>,
     /// How many more messages can be ready or pending.
     free_slots: usize,
     /// How many of the unfinished calls are resubscribes, for which no caller waits.
     resubscribes: usize,
-    /// How many of the unfinished calls are flushes.
     flushes: usize,
     window: Window,
     /// How many sessions in a row have ended without an ERROR while a message was the suspect,
@@ -78,7 +79,6 @@ impl Ledger {
         self.entries.len() > self.resubscribes + self.flushes + self.awaiting_slot.len()
     }
 
-    /// Returns the application's oldest call that has no result yet.
     pub(super) fn oldest_call(&self) -> Option<Key> {
         // The search passes the resubscribes, of which there can be many.
         if self.entries.len() == self.resubscribes {
@@ -120,7 +120,6 @@ impl Ledger {
         !self.ready.is_empty() || !self.deferred.is_empty()
     }
 
-    /// Returns whether a new call would be the next one to be queued.
     pub(super) fn is_next(&self, operation: &Operation) -> bool {
         match operation {
             Operation::Flush { .. } => false,
@@ -151,7 +150,6 @@ impl Ledger {
         self.ready.iter().filter_map(|key| Some(&expected(self.get(*key))?.call))
     }
 
-    /// Returns the calls of the pending frames.
     pub(super) fn pending<'a>(&'a self, pending: &'a Pending) -> impl Iterator<Item = &'a Call> {
         pending.iter().filter_map(|(_, frame)| Some(&expected(self.get(frame.key))?.call))
     }
@@ -194,7 +192,6 @@ impl Ledger {
         self.entries.insert(entry.call.key, entry);
     }
 
-    /// Records that the frame of a ready call is queued.
     pub(super) fn set_pending(&mut self, key: Key, receipt: ReceiptId) {
         if let Some(entry) = expected(self.entries.get_mut(key)) {
             entry.set_pending(receipt);
@@ -262,7 +259,6 @@ impl Ledger {
         Some(entry)
     }
 
-    /// Frees the buffers if no call is unfinished.
     pub(super) fn shrink(&mut self) {
         if self.entries.len() == 0 {
             self.entries = SortedQueue::default();
@@ -270,7 +266,6 @@ impl Ledger {
         }
     }
 
-    /// Returns a call that has timed out or expired, and its error.
     pub(super) fn next_overdue(&mut self, now: Instant) -> Option<(Key, CallError)> {
         while let Some((time, key)) = self.first_alarm().filter(|(time, _)| *time <= now) {
             let entry = expected(self.get(key))?;

@@ -22,7 +22,6 @@ const MAX_CRASHES: u8 = 3;
 pub(in crate::machine) struct Request<'a> {
     pub(in crate::machine) kind: Kind,
     pub(in crate::machine) destinations: Vec<&'a str>,
-    /// Whether the `receipt-id` of the ERROR is this request's.
     pub(in crate::machine) is_named: bool,
     pub(in crate::machine) sent: Sent,
     /// Whether an earlier frame without a call, such as an ACK, is unconfirmed.
@@ -36,7 +35,6 @@ pub(in crate::machine) struct Request<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::machine) enum Kind {
     Send,
-    /// A call of `subscribe`.
     Subscribe {
         /// Whether the server may deny the queue by crashing the session.
         can_be_denied: bool,
@@ -46,7 +44,6 @@ pub(in crate::machine) enum Kind {
     SessionBound,
 }
 
-/// What matters about a restored subscription.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::machine) struct Restoring {
     pub(in crate::machine) has_receipt: bool,
@@ -68,7 +65,6 @@ pub(in crate::machine) enum TurnsTaken {
     Never,
 }
 
-/// The circumstances in which a session ended.
 #[derive(Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a separate observation")]
 pub(in crate::machine) struct Evidence<'a> {
@@ -81,7 +77,6 @@ pub(in crate::machine) struct Evidence<'a> {
     pub(in crate::machine) can_overtake: bool,
     /// Whether any frame without a call is unconfirmed.
     pub(in crate::machine) has_rival: bool,
-    /// Whether the broker has ever confirmed a SUBSCRIBE.
     pub(in crate::machine) confirms_subscribe: bool,
     pub(in crate::machine) has_subscriptions: bool,
     pub(in crate::machine) resend: Resend,
@@ -100,13 +95,11 @@ pub(in crate::machine) enum Outcome {
 }
 
 pub(in crate::machine) struct Decision {
-    /// The outcome of each request.
     pub(in crate::machine) outcomes: Vec<Outcome>,
     /// Whether the ERROR has a known cause or new suspects, so that the next session will differ.
     pub(in crate::machine) is_progress: bool,
 }
 
-/// Which of the requests caused the end of the session.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Cause {
     NoRequest,
@@ -259,6 +252,7 @@ fn cause(candidates: &Candidates<'_>, evidence: Evidence<'_>) -> Cause {
             _ => Cause::Unclear,
         };
     }
+    // An unconfirmed frame without a call, such as an ACK, can be the cause too.
     if candidates.is_overtaken || candidates.has_rival {
         return Cause::AnyRequest;
     }
@@ -364,7 +358,6 @@ impl<'a> Candidates<'a> {
         self.requests.iter().find(|(_, request)| request.has_receipt()).map(|(index, _)| *index)
     }
 
-    /// Returns the index of the request that matches, if exactly one does.
     fn only(&self, matches: impl Fn(&Request<'a>) -> bool) -> Option<usize> {
         let mut found = self.requests.iter().filter(|(_, request)| matches(request));
         let (index, _) = found.next()?;

@@ -9,7 +9,6 @@ use crate::profile::OwnedHeaders;
 /// A body of up to this many bytes is cheaper to copy than to share.
 const MAX_COPIED_LEN: usize = 512;
 
-/// The sans-IO client.
 pub(crate) type ProtoClient = stomp_proto::Client<Instant>;
 
 /// What a call has added to the outbox.
@@ -48,7 +47,6 @@ impl From<Option<ReceiptId>> for Queued {
     }
 }
 
-/// Returns how many bytes the session has queued since it began.
 pub(crate) fn queued_len(protocol: &mut ProtoClient) -> u64 {
     protocol.stats().bytes_written + protocol.outbox().len() as u64
 }

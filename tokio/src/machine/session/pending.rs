@@ -43,7 +43,6 @@ pub(in crate::machine) struct Marks {
 
 #[derive(Clone, Copy)]
 pub(in crate::machine) struct PendingFrame {
-    /// The key of its call.
     pub(in crate::machine) key: Key,
     pub(in crate::machine) kind: FrameKind,
     pub(in crate::machine) end: u64,
@@ -56,16 +55,12 @@ pub(in crate::machine) struct PendingFrame {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::machine) enum FrameKind {
     Message,
-    /// A stage of the commit of the transaction with this key.
     Commit(Key),
-    Resubscribe {
-        has_receipt: bool,
-    },
+    Resubscribe { has_receipt: bool },
     Other,
 }
 
 impl Pending {
-    /// Adds a frame that is queued up to the offset `end`.
     pub(super) fn add(
         &mut self,
         receipt: ReceiptId,
@@ -99,12 +94,10 @@ impl Pending {
         self.frames.iter()
     }
 
-    /// Returns whether a frame has asked for a receipt that has not arrived.
     pub(in crate::machine) fn awaits_receipt(&self) -> bool {
         self.iter().any(|(_, frame)| frame.kind != FrameKind::Resubscribe { has_receipt: false })
     }
 
-    /// Records that the broker has answered a frame, and returns that frame.
     pub(super) fn answered(&mut self, receipt: ReceiptId) -> Option<PendingFrame> {
         let frame = *self.frames.get(receipt)?;
         self.marks.confirmed = self.marks.confirmed.max(frame.end);
@@ -162,7 +155,6 @@ impl Pending {
         Some((frame.flushed_at? + MISSING_RECEIPT_TIMEOUT, frame.key))
     }
 
-    /// Frees the buffer if no frame is pending.
     pub(in crate::machine) fn shrink(&mut self) {
         if self.frames.len() == 0 {
             self.frames = SortedQueue::default();

@@ -14,7 +14,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(in crate::machine) struct Relayed {
-    /// When each pending call was queued.
     queued_at: BTreeMap<Key, Instant>,
     /// When the oldest call was last confirmed. The others wait for their turn on a slow connection,
     /// so their timeout starts again then.
@@ -46,7 +45,6 @@ impl Relayed {
         Some(self.progress_at.map_or(queued_at, |time| time.max(queued_at)) + TIMEOUT)
     }
 
-    /// Returns the oldest call if it has timed out.
     pub(in crate::machine) fn overdue(&mut self, now: Instant) -> Option<Key> {
         if self.has_new_progress {
             self.has_new_progress = false;

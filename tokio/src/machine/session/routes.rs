@@ -21,7 +21,6 @@ pub(super) struct Routes {
     by_handle: BTreeMap<SubscriptionHandle, Key>,
     /// The routes that have not ended, by their [ids](Route::ids).
     by_id: BTreeMap<String, Key>,
-    /// The routes that have become [`Ending`](RouteState::Ending), in that order.
     pub(super) ending: VecDeque<Key>,
     pub(super) ended_ids: EndedIds,
     /// Whether this is a lenient STOMP 1.0 session, in which RabbitMQ escapes the colons of an id.
@@ -33,7 +32,6 @@ pub(super) struct Route {
     pub(super) options: Arc<SubscribeOptions>,
     /// The id that the messages have.
     pub(super) id: String,
-    /// Whether the broker waits for acknowledgements.
     pub(super) expects_acks: bool,
     /// How many bytes the unacknowledged messages can have, if the broker limits those.
     pub(super) window: Option<usize>,
@@ -188,7 +186,6 @@ impl Routes {
         Ok(&mut route.acks)
     }
 
-    /// See [`Acks::status`].
     pub(super) fn status(&self, ticket: &Ticket, transaction: Option<Key>) -> AckStatus {
         match self.get(ticket.subscription()) {
             Some(route) => route.acks.status(ticket, transaction),
@@ -196,7 +193,6 @@ impl Routes {
         }
     }
 
-    /// See [`Acks::release`].
     pub(super) fn release(&mut self, ack: &Settlement, is_forgotten: bool) {
         if let Ok(acks) = self.acks(&ack.ticket) {
             acks.release(ack, is_forgotten);

@@ -13,7 +13,6 @@ use crate::machine::call::Key;
 use crate::profile::{OwnedHeaders, is_safe_to_nack};
 
 impl Session {
-    /// Queues the UNSUBSCRIBE of a call.
     pub(super) fn unsubscribe(
         &mut self,
         key: Key,
@@ -113,7 +112,6 @@ impl Session {
         result
     }
 
-    /// Takes messages that the application will never get.
     pub(in crate::machine) fn return_untaken(
         &mut self,
         key: Key,
@@ -143,7 +141,6 @@ impl Session {
         }
     }
 
-    /// Records that a message was dropped in a chosen mode.
     pub(in crate::machine) fn forget_message(&mut self, key: Key, number: u64) {
         if let Some(route) = self.routes.get_mut(key) {
             route.acks.forget(number);
@@ -172,7 +169,6 @@ impl Session {
         self.routes.enter(key, next);
     }
 
-    /// Returns the first ended subscription whose UNSUBSCRIBE is not queued.
     pub(in crate::machine) fn next_ending(&self) -> Option<Key> {
         self.routes.ending.front().copied()
     }
