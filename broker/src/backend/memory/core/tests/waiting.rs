@@ -1,7 +1,5 @@
 //! Tests of the order in which waiting requests are served, and of workers that send.
 
-use core::assert_matches;
-
 use fastrand::Rng;
 
 use super::capacity::{Decision, Demand};
@@ -244,7 +242,7 @@ fn random_operations_leave_no_fitting_request_waiting() {
                 let demand =
                     Demand { name, queue: store.queue_named(name), bytes: first.shortage.bytes };
                 let decision = store.decide(&first.sender, first.shortage.total, demand);
-                assert_matches!(decision, Decision::Wait(_), "seed {seed}: {:?}", first.shortage);
+                assert!(matches!(decision, Decision::Wait(_)), "seed {seed}: {:?}", first.shortage);
             }
         }
         for (session, unacknowledged) in clients {
