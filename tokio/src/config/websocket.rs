@@ -31,7 +31,8 @@ impl Config {
     /// opens a WebSocket. They replace fixed ones of the same name.
     ///
     /// It runs for each attempt and can fail it, like [`credentials`](Self::credentials). It runs
-    /// after that and [`headers_from`](Self::headers_from), so fetch a shared token there.
+    /// after that and [`headers_from`](Self::headers_from), so fetch a shared token in
+    /// `headers_from`.
     pub fn websocket_headers_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
