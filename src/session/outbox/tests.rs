@@ -1,6 +1,5 @@
 use alloc::format;
 use alloc::vec::Vec;
-use core::assert_matches;
 
 use proptest::prelude::*;
 
@@ -342,7 +341,7 @@ fn poll_write_with_passes_one_empty_buffer_only_if_the_outbox_is_empty() {
     let mut writer = Recording::default();
     let mut write = |outbox: &mut Outbox| {
         let polled = outbox.poll_write_with(|slices| Poll::Ready(writer.write_vectored(slices)));
-        assert_matches!(polled, Poll::Ready(Ok(())));
+        core::assert_matches!(polled, Poll::Ready(Ok(())));
     };
     let mut outbox = Outbox::new();
     write(&mut outbox);
