@@ -273,7 +273,10 @@ async fn other_sessions_are_served_while_a_large_commit_is_published() {
         overtaken -= 1;
     }
     assert!(overtaken > 0, "the other session had to wait for the whole COMMIT");
-    sender.request("").await;
+    // Nearly all of the COMMIT's messages are still to be published.
+    let receipt = sender.receive_late().await;
+    assert_eq!(header(&receipt, "receipt-id"), Some("r"), "{receipt}");
+    assert!(receipt.starts_with("RECEIPT\n"), "{receipt}");
 }
 
 #[tokio::test]
