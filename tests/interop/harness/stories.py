@@ -57,4 +57,6 @@ def _test(target, rabbit, build, options, folders=None):
 
 def _failure(status, output, timeout):
     late = f"\nnot done after {timeout} s" if status is None else ""
-    return output[-TAIL:] + late
+    # With a backtrace, the tail would not include the panic's message.
+    failures = output.partition("\nfailures:\n")[2]
+    return (failures or output[-TAIL:]) + late
