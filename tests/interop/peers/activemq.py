@@ -64,7 +64,9 @@ def activemq(folder: Path, ports: Ports, heap: str = "256m", in_memory: bool = F
 @contextmanager
 def activemq_websocket(folder: Path, ports: Ports) -> Iterator[ActiveMqWebSocket]:
     """Starts a broker of the version that has the WebSocket transport, with its data in `folder`."""
-    base, tcp, ws = folder / "activemq-websocket", ports.take(), ports.take()
+    tcp, ws = ports.take(), ports.take()
+    # A full run has two of these brokers at once, and each locks its data.
+    base = folder / f"activemq-websocket-{tcp}"
     java = [*WEBSOCKET_JARS.java(), f"-Ddata={base}"]
     with _serving(java, base, f"stomp://127.0.0.1:{tcp}", f"ws://127.0.0.1:{ws}"):
         yield ActiveMqWebSocket(tcp, ws)
