@@ -118,11 +118,12 @@ impl<'a> SubscribeRequest<'a> {
     /// | broker | headers |
     /// |---|---|
     /// | RabbitMQ, ActiveMQ, stomp-broker | `prefetch-count` and `activemq.prefetchSize` |
-    /// | Artemis, which counts bytes | `consumer-window-size`, with 1 KiB for each message; none in `auto` mode |
+    /// | Artemis, which counts bytes | `consumer-window-size`, with 1 KiB for each message after the first; none in `auto` mode |
     /// | any other | all three; only `prefetch-count` in `auto` mode |
     ///
     /// RabbitMQ and stomp-broker also apply `prefetch-count` to later subscriptions. To prevent that,
-    /// the client then gives one without a prefetch the value 0 on RabbitMQ, and 1,000 on stomp-broker.
+    /// the client then gives one without a prefetch the value 0 on RabbitMQ, and 1,000 on stomp-broker,
+    /// unless it is in `auto` mode.
     pub fn prefetch(mut self, count: u16) -> Self {
         self.prefetch = Some(NonZeroU16::new(count).unwrap_or(NonZeroU16::MIN));
         self
