@@ -47,6 +47,10 @@ pub const V1_0: Version = Version::V1_0;
 pub const V1_1: Version = Version::V1_1;
 pub const V1_2: Version = Version::V1_2;
 
+/// The limit of a wait that only detects a hang. It is long, so that a busy machine cannot reach
+/// it, and a passing test never waits for it.
+pub const HANG_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// The predefined dialects.
 pub const PRESETS: [Dialect; 3] = [Dialect::SPEC, Dialect::LENIENT, Dialect::KUBEMQ];
 
