@@ -3,7 +3,7 @@
 
 Usage: benches/callgrind.py [--check | --update] [--simd] [JOB ...]
 
-Each job of benches/jobs and benches/client runs twice, with N and 2N frames; the difference over N is what
+Each job of benches/jobs and benches/instructions runs twice, with N and 2N frames; the difference over N is what
 one frame costs, start-up left out. The counts do not depend on how busy the machine is, but on the
 compiler: benches/baseline.json names the one that its counts were made with.
 
@@ -25,6 +25,7 @@ import sys
 
 BASELINE = pathlib.Path("benches/baseline.json")
 PAGE = pathlib.Path("docs/performance.md")
+PACKAGE = "stomp-instructions"
 TOLERANCE = 0.03
 # A heart-beat comes every few seconds: its cost is shown, and has no budget.
 NO_BUDGET = ("session/beat-in", "session/beat-out")
@@ -37,9 +38,10 @@ LARGE_FRAMES = 8
 def main():
     options = arguments()
     go_home()
-    binaries = [build("instructions", ["--features", "simd"] if options.simd else [])]
+    features = ["--features", "stomp-proto/simd"] if options.simd else []
+    binaries = [build("instructions", features, PACKAGE)]
     if not options.simd:
-        binaries.append(build("client_instructions", package="stomp-tokio-instructions"))
+        binaries.append(build("client_instructions", package=PACKAGE))
     known = {job: binary for binary in binaries for job in jobs(binary, options.simd)}
     unknown = set(options.jobs) - set(known)
     if unknown:

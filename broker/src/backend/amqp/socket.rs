@@ -19,7 +19,10 @@ use lapin::tcp::AsyncTcpStream;
 
 use super::repair::Repairer;
 
-type Socket = AsyncTcpStream<<Tokio as Reactor>::TcpStream>;
+/// A connection to RabbitMQ, with or without TLS.
+pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Socket for S {}
 
 /// Returns the current tokio runtime, for a connection over a [`RepairedSocket`].
 pub(super) fn runtime() -> Runtime<RuntimeParts<Tokio, Timers>> {
@@ -58,15 +61,14 @@ impl Reactor for Timers {
 }
 
 pub(super) struct RepairedSocket {
-    /// Boxed, because the state of TLS is large.
-    socket: Box<Socket>,
+    socket: Box<dyn Socket>,
     repairer: Repairer,
     /// The repaired bytes that lapin has not read yet.
     output: BytesMut,
 }
 
 impl RepairedSocket {
-    pub(super) fn wrap(socket: Socket) -> AsyncTcpStream<Self> {
+    pub(super) fn wrap(socket: impl Socket) -> AsyncTcpStream<Self> {
         let socket = Box::new(socket);
         AsyncTcpStream::Plain(Self {
             socket,

@@ -9,15 +9,17 @@
     reason = "a bench may panic and print"
 )]
 
+#[path = "../corpus/mod.rs"]
 mod corpus;
-#[path = "jobs/decode.rs"]
+#[path = "../jobs/decode.rs"]
 mod decode;
-#[path = "jobs/encode.rs"]
+#[path = "../jobs/encode.rs"]
 mod encode;
-#[path = "jobs/runner.rs"]
+#[path = "../jobs/runner.rs"]
 mod runner;
-#[path = "jobs/session.rs"]
+#[path = "../jobs/session.rs"]
 mod session;
+#[path = "../sessions/mod.rs"]
 mod sessions;
 
 enum Mode<'a> {
