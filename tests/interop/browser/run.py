@@ -10,7 +10,7 @@ import threading
 import urllib.parse
 from pathlib import Path
 
-PATIENCE = 50
+PATIENCE = 120
 FLAGS = [
     "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run",
     "--disable-background-networking", "--disable-component-update", "--disable-sync",

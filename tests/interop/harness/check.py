@@ -54,7 +54,7 @@ class Result:
         return line
 
 
-def play(subject, command, env, features=FEATURES, timeout=60):
+def play(subject, command, env, features, timeout):
     """Runs the story. A feature that it does not speak of has failed."""
     status, out, err = output_of(command, env, timeout)
     result = Result(subject, detail=_shown(err.splitlines()))

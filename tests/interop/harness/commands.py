@@ -8,10 +8,9 @@ from pathlib import Path
 
 from harness import place
 from harness.ports import Ports
-from harness.process import ProcessError, accepts, output_of, running
+from harness.process import HANG_TIMEOUT, ProcessError, accepts, output_of, running
 
 PAGES = ("README.md", "broker/README.md", "docs/broker-amqp.md")
-TIMEOUT = 60
 
 
 def check_commands(folder: Path, ports: Ports, amqp: int) -> None:
@@ -28,7 +27,7 @@ def check_commands(folder: Path, ports: Ports, amqp: int) -> None:
                     command = _command(line, replacements) + listen
                     brokers.enter_context(running(command, folder / f"commands-{tcp}.log", partial(accepts, tcp)))
                     continue
-                status, out, err = output_of(_command(line, replacements), {}, TIMEOUT)
+                status, out, err = output_of(_command(line, replacements), {}, HANG_TIMEOUT)
                 if status != 0:
                     raise ProcessError(f"{page}: `{line}` failed:\n{out}{err}")
                 if " subscribe " in line:

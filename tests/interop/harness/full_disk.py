@@ -9,13 +9,12 @@ from pathlib import Path
 from harness import probe
 from harness.contract import SUITE, run_suite, stomp_url
 from harness.ports import Ports
-from harness.process import ProcessError, ensure_servers_run, running
+from harness.process import HANG_TIMEOUT, ProcessError, ensure_servers_run, running
 from peers.artemis import artemis
 
 WORKER = (*SUITE, "full_disk::worker_with_a_second_client")
 CONNECT = b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0"
 JOBS = {b"job %d" % number for number in range(200)}
-TIMEOUT = 60
 # Long enough for five refusals with the default back-off. A worker that gives up does so at the second.
 OUTAGE = 5
 
@@ -45,7 +44,7 @@ def check_full_disk(folder: Path, ports: Ports) -> None:
 
 def _send(port: int, destination: bytes, body: bytes) -> bytes:
     """Returns `RECEIPT`, or the message of the ERROR."""
-    with socket.create_connection(("127.0.0.1", port), TIMEOUT) as wire:
+    with socket.create_connection(("127.0.0.1", port), HANG_TIMEOUT) as wire:
         frames = probe.frames(wire.makefile("rb"))
         wire.sendall(CONNECT)
         next(frames)
@@ -56,7 +55,7 @@ def _send(port: int, destination: bytes, body: bytes) -> bytes:
 
 def _wait_for_refusal(port: int) -> None:
     """Artemis checks its disk every 5 s."""
-    deadline = time.monotonic() + TIMEOUT
+    deadline = time.monotonic() + HANG_TIMEOUT
     while b"AMQ229119" not in (answer := _send(port, b"/queue/probe", b"")):
         if time.monotonic() > deadline:
             raise ProcessError(f"expected Artemis to report a full disk, got {answer!r}")
@@ -65,7 +64,7 @@ def _wait_for_refusal(port: int) -> None:
 
 def _expect_results(port: int) -> None:
     missing = {job.upper() for job in JOBS}
-    with socket.create_connection(("127.0.0.1", port), TIMEOUT) as wire, suppress(TimeoutError):
+    with socket.create_connection(("127.0.0.1", port), HANG_TIMEOUT) as wire, suppress(TimeoutError):
         wire.sendall(CONNECT + b"SUBSCRIBE\nid:0\ndestination:/queue/results\n\n\0")
         for _, _, body in probe.frames(wire.makefile("rb")):
             missing.discard(body)

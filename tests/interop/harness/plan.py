@@ -6,6 +6,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
 
 from clients.catalogue import CLIENTS, NODE, OWN, PYTHON, build_krossbow
 from harness import contract, place, probe
@@ -14,9 +15,10 @@ from harness.cluster import check_cluster
 from harness.commands import check_commands
 from harness.full_disk import check_full_disk
 from harness.ports import Ports
-from harness.process import allow_many_files, ensure_servers_run, output_of
+from harness.process import HANG_TIMEOUT, allow_many_files, ensure_servers_run, output_of
 from harness.quiet import check_quiet
 from harness.relay import check_relay
+from harness.restarts import Restartable, check_crashes, check_restarts
 from harness.stories import attack, tell_stories
 from harness.table import table
 from harness.tls import check_tls
@@ -24,7 +26,7 @@ from harness.topic_exchange import check_topic_exchange
 from harness.worker import check_worker
 from peers import install
 from peers.activemq import activemq, install_activemq, install_activemq_websocket
-from peers.artemis import install_artemis
+from peers.artemis import artemis, install_artemis
 from peers.broker import broker, build
 from peers.maven import maven_packages
 from peers.rabbitmq import install_rabbitmq, rabbitmq, rabbitmq_packages
@@ -33,7 +35,6 @@ from peers.spring import build_spring
 # How long our own client hears nothing but heart-beats: a real minute, or several beats.
 MINUTE = 60
 BEATS = 4
-TIMEOUT = 60
 # Checks at a time. Each has its own queue, and mostly waits for heart-beats.
 PLAYERS = 3
 
@@ -54,16 +55,16 @@ class Run:
 
     is_quick: bool
     only: str
+    skipped: str
     failovers: str = ""
     results: list = field(default_factory=list)
     own_results: list = field(default_factory=list)
     queues: object = field(default_factory=lambda: itertools.count(1))
 
     def prepare(self, may_install):
-        """Installs what the run needs, and builds what it is about."""
+        """Installs what the run needs."""
         if self.only == "cluster":
             install_rabbitmq()
-            build(["build", "--workspace", "--bin", "stomp-broker", "--test", "contract"])
             return
         clients = list(self._wanted(CLIENTS))
         if not (clients or any(self._wanted(OWN)) or self.only in PARTS):
@@ -85,13 +86,17 @@ class Run:
             build_krossbow()
         install.venv(place.CLIENTS / "python" / "requirements.txt", PYTHON)
         install.node_modules(place.CLIENTS / "node" / "package.json", NODE)
-        # It builds the broker and the examples too, and nothing after `cargo test --workspace`.
-        build(["test", "--workspace", "--no-run"])
 
     def play(self):
-        """Starts the servers and runs every check."""
+        """Builds the programs, starts the servers and runs every check."""
+        # It builds the broker and the examples too, and nothing after `cargo test --workspace`.
+        build(["test", "--workspace", "--no-run"])
         allow_many_files()
-        if self.only != "cluster":
+        if self._includes("broker"):
+            # These tests raise alarms and restart their node, so no other check can share it.
+            with place.run_folder() as folder, rabbitmq(folder, Ports()) as rabbit:
+                self._tell_stories(rabbit)
+        if self.only not in ("broker", "cluster"):
             self._play_on_single_servers()
         if self._includes("cluster"):
             # The other servers have stopped by now, which leaves the machine to the three nodes.
@@ -105,31 +110,29 @@ class Run:
             # It ends after the servers, so an interrupted run does not wait for a whole story.
             servers.callback(self.players.shutdown, cancel_futures=True)
             start, ports = servers.enter_context, Ports()
-            rabbit = start(rabbitmq(folder, ports))
-            if self._includes("broker"):
-                self._tell_stories(rabbit)
+            killable = {"RabbitMQ": start(Restartable(rabbitmq, folder, ports))}
+            rabbit = killable["RabbitMQ"].server
             if self._includes("tls"):
                 check_tls(folder, ports, rabbit)
             if self._includes("commands"):
                 check_commands(folder, ports, rabbit.amqp)
-            classic = start(activemq(folder, ports))
+            killable["ActiveMQ"] = start(Restartable(activemq, folder, ports))
+            classic = killable["ActiveMQ"].server
             theirs = [rabbit] if self.is_quick else [rabbit, classic]
-            ours = [
-                start(broker("memory", folder, ports)),
-                start(broker("AMQP", folder, ports, rabbit.amqp)),
-            ]
+            killable["stomp-broker"] = start(Restartable(partial(broker, "AMQP", amqp=rabbit.amqp), folder, ports))
+            ours = [start(broker("memory", folder, ports)), killable["stomp-broker"].server]
             self._play_all(CLIENTS, ours, FEATURES, self.results)
             self._play_all(OWN, theirs, OWN_FEATURES, self.own_results)
             if self._includes("worker"):
                 for server in ours:
                     check_worker(server)
             if self._includes("contract") or self._includes("recipes"):
-                urls = start(contract.servers(folder, ports, rabbit, classic, ours[1].tcp))
-                if self._includes("contract"):
-                    contract.check_guarantees(urls, self.is_quick)
-                    contract.check_restarts(folder, ports, rabbit)
-                if self._includes("recipes"):
-                    contract.check_recipes(urls)
+                killable["Artemis"] = start(Restartable(artemis, folder, ports))
+                urls = start(contract.servers(folder, ports, rabbit, classic, killable["Artemis"].server, ours[1].tcp))
+            if self._includes("contract"):
+                contract.check_guarantees(urls, self.is_quick)
+            if self._includes("recipes"):
+                contract.check_recipes(urls)
             if self._includes("full-disk"):
                 check_full_disk(folder, ports)
             if self._includes("relay"):
@@ -141,20 +144,23 @@ class Run:
             if self._includes("topic-exchange"):
                 check_topic_exchange(folder, ports)
             if self._includes("crashes"):
-                contract.check_crashes(folder, ports)
+                check_crashes(folder, ports)
+            if self._includes("contract"):
+                # Last, because it kills the servers that the other checks share.
+                check_restarts(folder, urls, killable)
             if any(result.failed for result in self.results + self.own_results):
                 raise CheckError("not all checks passed")
 
     def _includes(self, part):
         if self.only:
             return self.only == part
-        return part in QUICK_PARTS or not self.is_quick
+        return part != self.skipped and (part in QUICK_PARTS or not self.is_quick)
 
     def _check_chat(self):
         script = place.INTEROP / "browser" / "chat.py"
         env = {"NODE_PATH": str(NODE / "node_modules"), "TMPDIR": str(self.folder)}
         command = [sys.executable, script, place.TARGET / "debug" / "chat"]
-        status, out, err = output_of(command, env, 3 * TIMEOUT)
+        status, out, err = output_of(command, env, 3 * HANG_TIMEOUT)
         if status != 0:
             raise CheckError(f"the chat example failed in Chromium:\n{out}{err}")
         print("ok    the chat example  Chromium", flush=True)
@@ -207,7 +213,7 @@ class Run:
             # Whatever a story leaves behind when it is killed goes with the run.
             "TMPDIR": str(self.folder),
         }
-        result = play(subject, client.command, env, features, TIMEOUT + silence)
+        result = play(subject, client.command, env, features, HANG_TIMEOUT + silence)
         ensure_servers_run()
         try:
             host = client.virtual_host.encode()

@@ -2,13 +2,14 @@
 
 import socket
 
-TIMEOUT = 10
+from harness.process import HANG_TIMEOUT
+
 LAST = b"the last message of the queue"
 
 
 def leftovers(port, queue, host):
     """The bodies that wait in the queue of a virtual host."""
-    with socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT) as wire:
+    with socket.create_connection(("127.0.0.1", port), timeout=HANG_TIMEOUT) as wire:
         wire.sendall(
             b"CONNECT\naccept-version:1.2\nhost:%b\nlogin:guest\npasscode:guest\n\n\0"
             b"SEND\ndestination:%b\n\n%b\0"

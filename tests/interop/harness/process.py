@@ -8,6 +8,8 @@ import subprocess
 import time
 from contextlib import contextmanager
 
+# The limit in seconds of a wait that only detects a hang. A busy machine cannot reach it.
+HANG_TIMEOUT = 120
 PATIENCE = 20
 PAUSE = 0.05
 
@@ -55,7 +57,7 @@ def output_of(command, env, timeout):
 
 
 @contextmanager
-def running(command, log, is_ready, env=None, timeout=60):
+def running(command, log, is_ready, env=None, timeout=HANG_TIMEOUT):
     """A server's process id, from when `is_ready()` holds to the end of the block."""
     with open(log, "wb") as out:
         process = subprocess.Popen(

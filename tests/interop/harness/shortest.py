@@ -9,13 +9,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from harness import place, probe
-from harness.process import ProcessError, output_of
+from harness.process import HANG_TIMEOUT, ProcessError, output_of
 
 PROGRAMS = place.TARGET / "debug"
 # The guide's programs have no other.
 QUEUE = "/queue/a"
 LOGIN = ("--host", "/", "--login", "guest", "--passcode", "guest")
-TIMEOUT = 60
 # The worker blocks in the middle of these, because they do not fit into its pipe.
 LARGE_ORDERS = [f"{number:020000}" for number in range(40)]
 # The guide's publisher always sends the same body.
@@ -46,7 +45,7 @@ def orders_across_restart(name: str, port: int) -> Iterator[None]:
 
 
 def _run(*command: object) -> str:
-    status, out, err = output_of(command, {}, TIMEOUT)
+    status, out, err = output_of(command, {}, HANG_TIMEOUT)
     if status != 0:
         raise ProcessError(f"{command[0]} ended with status {status}:\n{err}")
     return str(out)
@@ -55,7 +54,7 @@ def _run(*command: object) -> str:
 def _work_until_killed(address: str) -> list[str]:
     """Returns the orders that the guide's worker has printed in full."""
     # `timeout` ends a worker that gets too few orders, which ends the reads below.
-    command = ["timeout", "--signal=KILL", str(TIMEOUT), PROGRAMS / "consumer", address]
+    command = ["timeout", "--signal=KILL", str(HANG_TIMEOUT), PROGRAMS / "consumer", address]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, process_group=0) as worker:
         lines = [worker.stdout.readline() for _ in range(HANDLED_BEFORE_KILL)]
         os.killpg(worker.pid, signal.SIGKILL)
@@ -66,7 +65,7 @@ def _work_until_killed(address: str) -> list[str]:
 def _drain(port: int) -> list[str]:
     """Empties the queue without this project's code, and returns its bodies."""
     queue = QUEUE.encode()
-    with socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT) as wire:
+    with socket.create_connection(("127.0.0.1", port), timeout=HANG_TIMEOUT) as wire:
         frames = probe.frames(wire.makefile("rb"))
         wire.sendall(b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0")
         next(frames)

@@ -1,5 +1,7 @@
 """The tests of the broker that need a RabbitMQ."""
 
+import os
+
 from harness import place
 from harness.process import output_of
 
@@ -28,6 +30,8 @@ def tell_stories(rabbit, is_quick):
 def attack(rabbit):
     """Runs the hostile peers of the broker that need a RabbitMQ. What went wrong, or `None`."""
     # Unoptimised, each AMQP connection's thread uses more stack than the memory ceiling allows.
+    if os.environ.get("CARGO_PROFILE_DEV_OPT_LEVEL", "0") != "0":
+        return _test("hostile", rabbit, ["--workspace"], ["amqp"])
     build = ["--workspace", "--config", "profile.dev.package.stomp-broker.opt-level=1"]
     # This shares the compiled dependencies, but does not replace the broker that other tests are using.
     folders = {"CARGO_BUILD_BUILD_DIR": str(place.TARGET), "CARGO_TARGET_DIR": str(place.TARGET / "optimised-broker")}

@@ -6,12 +6,11 @@ from pathlib import Path
 from clients.catalogue import PYTHON
 from harness import place, probe
 from harness.ports import Ports
-from harness.process import ProcessError, accepts, output_of, running
+from harness.process import HANG_TIMEOUT, ProcessError, accepts, output_of, running
 from peers.certificates import certificates
 from peers.rabbitmq import RabbitMq
 
 BROKER = place.TARGET / "debug" / "stomp-broker"
-TIMEOUT = 120
 
 
 def check_tls(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
@@ -36,7 +35,7 @@ def check_tls(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
         with running(command, base / f"{name}.log", partial(accepts, admin), env):
             queue = f"/queue/tls-{name}"
             client = [PYTHON / "bin" / "python", place.CLIENTS / "python" / "stomp_py_tls.py"]
-            status, out, err = output_of([*client, own.authority, tls, wss, queue], {}, TIMEOUT)
+            status, out, err = output_of([*client, own.authority, tls, wss, queue], {}, HANG_TIMEOUT)
             if status != 0:
                 raise ProcessError(f"stomp.py failed over TLS with {name}:\n{out}{err}")
         # RabbitMQ's own STOMP port shows what it holds.
@@ -51,7 +50,7 @@ def check_tls(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
     ]
     for wrong_uri, authority, cause in refusals:
         roots = ["--amqp-ca", authority] if authority else []
-        status, _, err = output_of([BROKER, "--tcp", "0", "--amqp", wrong_uri, *roots], {}, TIMEOUT)
+        status, _, err = output_of([BROKER, "--tcp", "0", "--amqp", wrong_uri, *roots], {}, HANG_TIMEOUT)
         if status != 1 or cause not in err:
             raise ProcessError(f"expected {wrong_uri} to fail with {cause!r}:\n{err}")
     print(f"ok    tls  a foreign CA and the wrong port are refused  {rabbit.name}", flush=True)

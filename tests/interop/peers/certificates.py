@@ -3,9 +3,8 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.process import ProcessError, output_of
+from harness.process import HANG_TIMEOUT, ProcessError, output_of
 
-TIMEOUT = 60
 
 
 @dataclass(frozen=True)
@@ -40,6 +39,6 @@ def _generate(name: str, certificate: Path, key: Path, *options: str | Path) -> 
         "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-keyout", key, "-out", certificate,
         *options,
     ]
-    status, _, err = output_of(command, {}, TIMEOUT)
+    status, _, err = output_of(command, {}, HANG_TIMEOUT)
     if status != 0:
         raise ProcessError(f"openssl could not generate {certificate.name}:\n{err}")

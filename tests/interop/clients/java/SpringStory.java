@@ -21,7 +21,7 @@ public class SpringStory extends StompSessionHandlerAdapter {
     static final byte[] TEXT = "h\u00e9llo".getBytes(UTF_8);
     static final byte[] BINARY = {0, -1, -2, '\n', 0};
     static final String ESCAPED = "colon: backslash\\ newline\n.";
-    static final int TIMEOUT = 30;
+    static final int TIMEOUT = 120;
 
     record Delivery(StompHeaders headers, byte[] body) {}
 

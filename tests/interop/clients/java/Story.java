@@ -12,7 +12,7 @@ public class Story {
     static final String TEXT = "héllo";
     static final int BEAT = 1000;
     static final int BEATS = 5;
-    static final int PATIENCE = 10_000;
+    static final int PATIENCE = 120_000;
 
     final StompConnection client = new StompConnection();
 

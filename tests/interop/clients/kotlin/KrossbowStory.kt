@@ -31,7 +31,7 @@ import org.hildan.krossbow.websocket.builtin.builtIn
 
 val URL = "ws://127.0.0.1:${System.getenv("STOMP_PORT")}/ws"
 val QUEUE: String = System.getenv("STOMP_QUEUE")
-val TIMEOUT = 30.seconds
+val TIMEOUT = 120.seconds
 val BEAT = 2.seconds
 const val ESCAPED = "colon: backslash\\ newline\n return\r."
 

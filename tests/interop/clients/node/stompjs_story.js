@@ -8,7 +8,7 @@ const STORY = {
   escaped: 'a:b\nc \\ d',
   beat: 1_000,
   silence: 3_500,
-  patience: 10_000,
+  patience: 120_000,
 };
 
 // `socket` makes a socket for a list of subprotocols; `offered` are versions, the best one last;

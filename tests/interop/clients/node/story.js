@@ -4,7 +4,7 @@
 const { readFileSync } = require('node:fs');
 const path = require('node:path');
 
-const PATIENCE = 10_000;
+const PATIENCE = 120_000;
 
 const broker = {
   host: '127.0.0.1',

@@ -3,7 +3,7 @@
 
 const TEXT = 'héllo';
 const BYTES = "\0\xff\xfe\x80 \0 end\n\0";
-const PATIENCE = 10;
+const PATIENCE = 120;
 
 $version = getenv('STOMP_VERSION');
 $queue = getenv('STOMP_QUEUE');

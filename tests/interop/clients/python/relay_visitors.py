@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection, connect
 
-TIMEOUT = 60
+TIMEOUT = 120
 ATTEMPTS = 20
 # Spring keeps the cause of an interceptor's refusal in its log.
 REFUSAL = "Failed to send message to ExecutorSubscribableChannel[clientInboundChannel]"

@@ -10,7 +10,7 @@ from typing import Any
 
 import stomp
 
-TIMEOUT = 60
+TIMEOUT = 120
 BODIES = [f"{number}:".encode() + b"x" * size for number, size in enumerate([10, 100_000, 2_000_000] * 3)]
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import stomp
 
-TIMEOUT = 30
+TIMEOUT = 120
 JOBS = {str(number) for number in range(30)}
 PREFETCH = 10
 HANDLED_BEFORE_CUT = 3

@@ -17,7 +17,7 @@ ESCAPED = "a:b\\c\nd"
 BEAT = 1000
 SILENCE = 3.5
 # Longer than any answer of a broker on the same machine takes.
-PATIENCE = 10
+PATIENCE = 120
 
 NO_NACK = "1.0 has no NACK"
 NO_BEATS = "1.0 has no heart-beats"

@@ -13,7 +13,7 @@ BINARY = "\0\xff\xfe\x80 \0 end\n\0".b
 ESCAPED = "a:b\nc \\ d"
 BEAT = 1000
 SILENCE = 3.5
-PATIENCE = 10
+PATIENCE = 120
 
 def ok(*features)
   features.each { |feature| puts "ok #{feature}" }
