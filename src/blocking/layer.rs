@@ -23,6 +23,9 @@ pub(super) trait Layer: Send {
     fn flush(&mut self) -> io::Result<()>;
     fn close(&mut self) -> io::Result<()>;
 
+    /// Returns whether this is the socket itself, without a stream on top.
+    fn is_plain(&self) -> bool;
+
     /// Makes the socket under a stream fail with `WouldBlock` once it has read `len` more bytes.
     fn limit_reads(&mut self, _len: Option<usize>) {}
 }
@@ -66,6 +69,10 @@ impl Layer for Plain {
 
     fn close(&mut self) -> io::Result<()> {
         self.tcp.shutdown(Shutdown::Write)
+    }
+
+    fn is_plain(&self) -> bool {
+        true
     }
 }
 
@@ -113,6 +120,10 @@ impl<T: Read + Write + Send> Layer for Wrapped<T> {
         }
         self.flush()?;
         self.socket.tcp.shutdown(Shutdown::Write)
+    }
+
+    fn is_plain(&self) -> bool {
+        false
     }
 
     fn limit_reads(&mut self, len: Option<usize>) {

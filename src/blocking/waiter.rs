@@ -23,10 +23,10 @@ pub(super) const USES_THREAD: bool =
 const MIN_PAUSE: Duration = Duration::from_micros(50);
 const MAX_PAUSE: Duration = Duration::from_millis(5);
 
+/// Waits for the socket of one connection.
 pub(super) struct Waiter {
     socket: Arc<TcpStream>,
-    pub(super) signal: Arc<Signal>,
-    wake_ups: Receiver<()>,
+    watch: Arc<Watch>,
     /// Asks the helper thread, if there is one, to wait for input once.
     watcher: Option<SyncSender<()>>,
     /// The pause before the next retry. It doubles while no bytes move.
@@ -35,35 +35,40 @@ pub(super) struct Waiter {
     is_released: bool,
 }
 
-/// The state that other threads share with the waiter.
+/// Lets other threads end a wait. A driver keeps the same one for all its connections.
 #[derive(Debug)]
 pub(super) struct Signal {
     wake_ups: SyncSender<()>,
     /// Whether the application has asked for a wake-up.
     pub(super) is_woken: AtomicBool,
+}
+
+/// The state that a waiter shares with its helper thread. Each connection has its own, because the
+/// previous connection's thread can still be running.
+#[derive(Default)]
+struct Watch {
     is_watching: AtomicBool,
     /// The error that `peek` took from the socket. The lock is held during `peek`.
     peek_error: Mutex<Option<io::Error>>,
 }
 
 impl Waiter {
-    pub(super) fn new(socket: Arc<TcpStream>, uses_thread: bool) -> io::Result<Self> {
+    pub(super) fn new(
+        socket: Arc<TcpStream>,
+        signal: &Arc<Signal>,
+        uses_thread: bool,
+    ) -> io::Result<Self> {
         ignore_reset(socket.set_read_timeout(None))?;
         socket.set_nonblocking(true)?;
-        let (sender, wake_ups) = sync_channel(1);
-        let signal = Arc::new(Signal {
-            wake_ups: sender,
-            is_woken: AtomicBool::new(false),
-            is_watching: AtomicBool::new(false),
-            peek_error: Mutex::new(None),
-        });
-        let watcher = uses_thread.then(|| spawn_watcher(&socket, &signal)).transpose()?;
-        Ok(Self { socket, signal, wake_ups, watcher, pause: MIN_PAUSE, is_released: false })
+        let watch = Arc::default();
+        let watcher = uses_thread.then(|| spawn_watcher(&socket, &watch, signal)).transpose()?;
+        Ok(Self { socket, watch, watcher, pause: MIN_PAUSE, is_released: false })
     }
 
     /// Waits until a blocked `read` or `write` is worth retrying. It can return early.
     pub(super) fn wait(
         &mut self,
+        wake_ups: &Receiver<()>,
         read: bool,
         write: bool,
         deadline: Option<Instant>,
@@ -79,14 +84,14 @@ impl Waiter {
             // Both threads share the socket's blocking mode. A `peek` that starts after the mode is
             // switched back merely returns early.
             self.socket.set_nonblocking(false)?;
-            if !self.signal.is_watching.swap(true, Ordering::AcqRel) {
+            if !self.watch.is_watching.swap(true, Ordering::AcqRel) {
                 let _ = watcher.send(());
             }
-            let _ = self.wake_ups.recv_timeout(timeout);
+            let _ = wake_ups.recv_timeout(timeout);
             self.socket.set_nonblocking(true)?;
         } else if timeout > MAX_PAUSE {
-            let _ = self.wake_ups.recv_timeout(timeout);
-        } else if self.wake_ups.try_recv().is_err() {
+            let _ = wake_ups.recv_timeout(timeout);
+        } else if wake_ups.try_recv().is_err() {
             // On Windows, `sleep` has a much finer resolution than a timed wait.
             thread::sleep(timeout);
         }
@@ -112,7 +117,7 @@ impl Waiter {
             // TLS can end before TCP does, so the thread may still be blocked.
             let _ = self.socket.shutdown(Shutdown::Read);
         }
-        self.signal.peek_error.lock().ok().and_then(|mut error| error.take()).map_or(Ok(()), Err)
+        self.watch.peek_error.lock().ok().and_then(|mut error| error.take()).map_or(Ok(()), Err)
     }
 }
 
@@ -122,6 +127,14 @@ impl Drop for Waiter {
             // Ends the helper thread's `peek`.
             let _ = self.socket.shutdown(Shutdown::Both);
         }
+    }
+}
+
+impl Signal {
+    /// Creates a signal, and the receiver of its wake-ups for [`Waiter::wait`].
+    pub(super) fn new() -> (Arc<Self>, Receiver<()>) {
+        let (sender, receiver) = sync_channel(1);
+        (Arc::new(Self { wake_ups: sender, is_woken: AtomicBool::new(false) }), receiver)
     }
 }
 
@@ -141,19 +154,24 @@ pub(super) fn ignore_reset(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-fn spawn_watcher(socket: &Arc<TcpStream>, signal: &Arc<Signal>) -> io::Result<SyncSender<()>> {
+fn spawn_watcher(
+    socket: &Arc<TcpStream>,
+    watch: &Arc<Watch>,
+    signal: &Arc<Signal>,
+) -> io::Result<SyncSender<()>> {
     let socket = Arc::clone(socket);
+    let watch = Arc::clone(watch);
     let signal = Arc::clone(signal);
     let (sender, requests) = sync_channel(1);
     thread::Builder::new().name("stomp-reader".into()).spawn(move || {
         for () in requests {
-            if let Ok(mut slot) = signal.peek_error.lock() {
+            if let Ok(mut slot) = watch.peek_error.lock() {
                 let error = socket.peek(&mut [0]).err().filter(|error| {
                     !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted)
                 });
                 *slot = slot.take().or(error);
             }
-            signal.is_watching.store(false, Ordering::Release);
+            watch.is_watching.store(false, Ordering::Release);
             signal.wake_by_ref();
         }
     })?;
