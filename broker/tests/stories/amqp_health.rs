@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::admin::request;
 use crate::amqp::proxy_listener;
-use crate::support::{QUIET, TestBroker, start_with_backend, within};
+use crate::support::{QUIET, TestBroker, start_with_backend, with_slow_clock, within};
 
 /// The admin port's limit on concurrent connections.
 const MAX_CONNECTIONS: usize = 16;
@@ -53,7 +53,8 @@ async fn abandoned_check_completes_a_slow_login() {
         let mut login = abandon_check(broker.admin, &proxy, how).await;
         let mut rabbitmq = TcpStream::connect(server).await.unwrap();
         tokio::spawn(async move { copy_bidirectional(&mut login, &mut rabbitmq).await });
-        assert_eq!(request(broker.admin, "GET /health").await.0, 200, "{how:?}");
+        let (status, _) = with_slow_clock(request(broker.admin, "GET /health")).await;
+        assert_eq!(status, 200, "{how:?}");
     }
 }
 

@@ -5,7 +5,8 @@ use core::time::Duration;
 
 use lapin::options::QueueDeclareOptions;
 use lapin::types::FieldTable;
-use tokio::time::{sleep, timeout};
+use stomp_test::HANG_TIMEOUT;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::amqp::{channel, rabbitmqctl, start};
 use crate::support::{QUIET, TestBroker, Wire, header, within};
@@ -14,7 +15,8 @@ use crate::support::{QUIET, TestBroker, Wire, header, within};
 const QUORUM: &str = "destination:/queue/a\nx-queue-type:quorum";
 const UNSUBSCRIBE: &str = "UNSUBSCRIBE\nid:0\n\n\0";
 const DISCONNECT: &str = "DISCONNECT\nreceipt:r\n\n\0";
-/// A wait of 250 ms for each of this many subscriptions would exceed the timeout of [`within`].
+/// How long the broker waits for deliveries that may be in flight.
+const WAIT: Duration = Duration::from_millis(250);
 const SUBSCRIPTIONS: usize = 90;
 
 /// Sends `jobs` jobs to a quorum queue. Then checks that they arrive in order at sessions that each
@@ -84,18 +86,21 @@ async fn worker_on_drained_queue(broker: &TestBroker, mode: &str) -> Wire {
 }
 
 #[tokio::test]
-#[ignore = "needs RabbitMQ"]
-async fn waits_for_a_drained_quorum_queue_do_not_add_up() {
+#[ignore = "measures time, so it runs alone"]
+async fn timed_waits_for_a_drained_quorum_queue_do_not_add_up() {
+    // A wait for each subscription would take 22.5 s.
+    let limit = 80 * WAIT;
     let broker = start().await;
-    worker_on_drained_queue(&broker, "auto").await.request(DISCONNECT).await;
+    let mut worker = worker_on_drained_queue(&broker, "auto").await;
+    timeout(limit, worker.request(DISCONNECT)).await.expect("the waits add up");
     for mode in ["auto", "client-individual"] {
         let mut worker = worker_on_drained_queue(&broker, mode).await;
-        within(async {
+        let unsubscribe = async {
             for id in 0..SUBSCRIPTIONS {
                 worker.request(&format!("UNSUBSCRIBE\nid:{id}\nreceipt:r\n\n\0")).await;
             }
-        })
-        .await;
+        };
+        timeout(limit, unsubscribe).await.expect("the waits add up");
         worker.request(DISCONNECT).await;
     }
 }
@@ -116,17 +121,22 @@ async fn auto_subscription_leaves_a_drained_quorum_queue_without_a_wait() {
     }
 }
 
+/// Counts the subscriptions that are too short to include a wait. A busy machine only makes that take
+/// more attempts, but if the broker waits, the count is never reached.
 async fn assert_unsubscribing_does_not_wait(queue: &str, jobs: usize) {
     let broker = start().await;
     let mut worker = broker.session().await;
     within(async {
-        for _ in 0..SUBSCRIPTIONS {
+        let mut without_wait = 0;
+        while without_wait < SUBSCRIPTIONS {
+            let start = Instant::now();
             worker.send(&format!("SUBSCRIBE\nid:0\n{queue}\n\n\0")).await;
             worker.send(&format!("SEND\n{queue}\n\n\0").repeat(jobs)).await;
             for _ in 0..jobs {
                 worker.receive().await;
             }
             worker.request("UNSUBSCRIBE\nid:0\nreceipt:r\n\n\0").await;
+            without_wait += usize::from(start.elapsed() < WAIT);
         }
     })
     .await;
@@ -150,7 +160,7 @@ async fn leaving_session_releases_a_classic_queue_before_it_waits_for_a_quorum_q
     // Quorum queues can commit nothing now, so the session cannot finish leaving.
     rabbitmqctl("eval 'sys:suspend(ra_log_wal).'").await;
     worker.send(DISCONNECT).await;
-    let released = timeout(Duration::from_secs(10), async {
+    let released = timeout(HANG_TIMEOUT, async {
         while has_consumer().await {
             sleep(QUIET / 10).await;
         }

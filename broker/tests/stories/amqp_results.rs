@@ -98,7 +98,7 @@ async fn stalled_result_holds_back_the_ack_but_not_a_later_send() {
     use crate::amqp::rabbitmqctl;
     use crate::amqp_promises::{declare, text};
     use crate::amqp_refused_subscribe::{RESUME, STALL, quorum_sender};
-    use crate::support::{QUIET, TIMEOUT};
+    use crate::support::QUIET;
 
     let broker = start().await;
     declare(&[("x-queue-type", text("quorum"))]).await;
@@ -111,10 +111,10 @@ async fn stalled_result_holds_back_the_ack_but_not_a_later_send() {
     rabbitmqctl(STALL).await;
     let result = "SEND\ndestination:/amq/queue/a\n\n\0";
     worker.send(&format!("{result}{ack}SEND\ndestination:/queue/b\n\n\0")).await;
-    let later = timeout(TIMEOUT / 2, observer.receive()).await;
+    let later = observer.try_receive().await;
     let next_job = timeout(QUIET, worker.receive()).await;
     rabbitmqctl(RESUME).await;
 
-    assert!(later.is_ok() && next_job.is_err(), "{later:?} {next_job:?}");
+    assert!(later.is_some() && next_job.is_err(), "{later:?} {next_job:?}");
     assert_eq!(header(&worker.receive().await, "n"), Some("1"));
 }

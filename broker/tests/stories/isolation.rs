@@ -22,7 +22,10 @@ use tokio::time::sleep;
 use tokio::{join, select};
 
 use crate::admin::get;
-use crate::support::{BROKER_TURN, TestBroker, Wire, header, start, start_in_memory, within};
+use crate::support::{
+    BROKER_TURN, TestBroker, Wire, header, memory_limits, rabbitmq_uri, start, start_in_memory,
+    within,
+};
 
 const SENDERS: usize = 3;
 /// The number of bursts per sender. A request with `reply-to` follows each burst.
@@ -59,7 +62,7 @@ fn number(message: &str, name: &str) -> usize {
 
 #[tokio::test]
 async fn well_behaved_clients_get_every_message_beside_clients_that_stall_leave_or_fill_queues() {
-    let is_in_memory = env::var_os("STOMP_BROKER_AMQP").is_none();
+    let is_in_memory = rabbitmq_uri().is_none();
     let seeds = if is_in_memory && env::var_os("STOMP_TEST_FULL").is_some() { 20 } else { 2 };
     for seed in 0..seeds {
         let Err(panic) = run_seed(seed, is_in_memory).await else { continue };
@@ -82,8 +85,7 @@ async fn well_behaved_clients_get_every_message_beside_clients_that_stall_leave_
 
 /// Runs the traffic on a new broker beside stalled subscribers. Returns the panic of a client.
 async fn run_seed(seed: u64, is_in_memory: bool) -> thread::Result<()> {
-    let limits =
-        MemoryLimits { max_len: 16 << 20, max_queue_len: 2 << 20, ..MemoryLimits::default() };
+    let limits = MemoryLimits { max_len: 16 << 20, max_queue_len: 2 << 20, ..memory_limits() };
     let mut broker =
         if is_in_memory { start_in_memory(Config::default(), limits).await } else { start().await };
     if is_in_memory && seed.is_multiple_of(2) {
@@ -206,9 +208,7 @@ async fn retries_and_transactions_complete_on_full_queues_beside_stalled_subscri
         let mut rng = Rng::with_seed(seed);
         // Even seeds reach the limit of a queue first, and odd seeds the memory limit.
         let max_queue_len = if seed % 2 == 0 { 40_000 } else { 1 << 20 };
-        let max_wait = Duration::from_secs(15);
-        let limits =
-            MemoryLimits { max_len: 512 << 10, max_queue_len, max_wait, ..MemoryLimits::default() };
+        let limits = MemoryLimits { max_len: 512 << 10, max_queue_len, ..memory_limits() };
         let broker = start_in_memory(Config::default(), limits).await;
         let stalled = if seed % 4 >= 2 { stall_near_the_limit(&broker).await } else { Vec::new() };
         let done = RefCell::new(BTreeSet::new());
@@ -301,7 +301,7 @@ async fn work(broker: &TestBroker, queue: &str, done: &RefCell<BTreeSet<String>>
 /// Returns limits under which `/queue/a` is full at about 100 messages from [`job`]. Even seeds
 /// reach the limit of the queue, and odd seeds the memory limit.
 fn limits_for_100_jobs(seed: u64) -> MemoryLimits {
-    let limits = MemoryLimits { max_wait: Duration::from_secs(15), ..MemoryLimits::default() };
+    let limits = memory_limits();
     if seed.is_multiple_of(2) {
         MemoryLimits { max_queue_len: 160_000, ..limits }
     } else {
@@ -378,7 +378,7 @@ async fn workers_that_send_several_follow_ups_finish_beside_a_waiting_producer()
 #[tokio::test]
 async fn burst_larger_than_the_memory_reaches_every_subscriber() {
     const COUNT: usize = 1000;
-    let limits = MemoryLimits { max_len: 512 << 10, ..MemoryLimits::default() };
+    let limits = MemoryLimits { max_len: 512 << 10, ..memory_limits() };
     // Closing a socket with unread data resets the connection. The broker notices that when it reads,
     // or, with receipts, when it writes.
     for (has_unread, receipt) in [(false, ""), (true, ""), (false, "receipt:r\n")] {
@@ -428,7 +428,7 @@ async fn message_ids_are_unique_across_sessions_and_brokers() {
 /// The slow subscriber's unacknowledged messages fill its queue long before its prefetch window.
 #[tokio::test]
 async fn subscriber_that_acknowledges_slowly_does_not_slow_down_its_topic() {
-    let limits = MemoryLimits { max_queue_len: 20_000, ..MemoryLimits::default() };
+    let limits = MemoryLimits { max_queue_len: 20_000, ..memory_limits() };
     let broker = start_in_memory(Config::default(), limits).await;
     let mut slow = subscribe(&broker, "/topic/a", "client-individual").await;
     let mut quick = subscribe(&broker, "/topic/a", "client-individual").await;

@@ -5,10 +5,11 @@
 use core::net::SocketAddr;
 use std::fs;
 
+use stomp_test::HANG_TIMEOUT;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{BROKER_TURN, Folder, QUIET, TIMEOUT, spawn_broker, start, within};
+use crate::support::{BROKER_TURN, Folder, QUIET, spawn_broker, start, within};
 use crate::tls::Identity;
 
 /// Returns the seconds until the next probe of a connection, or `None` if it has no keepalive timer.
@@ -48,7 +49,7 @@ async fn option_applies_to_every_stomp_listener() {
                 seconds = next_probe(address, client.local_addr().unwrap()).await.or(seconds);
             }
         };
-        assert!(timeout(TIMEOUT, configured).await.is_ok(), "{scheme}: {seconds:?}");
+        assert!(timeout(HANG_TIMEOUT, configured).await.is_ok(), "{scheme}: {seconds:?}");
     }
     program.terminate();
 }

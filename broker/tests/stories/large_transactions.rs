@@ -9,24 +9,33 @@ use std::io::ErrorKind;
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Broker, Config};
 use stomp_proto::Version;
+use stomp_test::HANG_TIMEOUT;
 use stomp_test::process::Program;
 
-use crate::support::{Wire, broker_command, delete_queues, header, spawn_broker, within};
+use crate::support::{
+    Wire, broker_command, delete_queues, header, rabbitmq_uri, spawn_broker, within,
+};
 
 const BATCH: usize = 20_000;
 const RAISED: [&str; 2] = ["--max-transaction-frames", "20000"];
-/// An unoptimised build on a busy machine can exceed the default timeout.
-const WITH_RABBITMQ: [&str; 4] = ["--allow-anonymous", "--ignore-host", "--request-timeout", "300"];
+const WITH_RABBITMQ: [&str; 2] = ["--allow-anonymous", "--ignore-host"];
 const BEGIN: &str = "BEGIN\ntransaction:t\n\n\0";
 const COMMIT: &str = "COMMIT\ntransaction:t\nreceipt:r\n\n\0";
 const DISCONNECT: &str = "DISCONNECT\nreceipt:r\n\n\0";
 const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/a\nreceipt:r\n\n\0";
 
+/// Returns the value for `--request-timeout`. A large COMMIT on a busy machine can exceed the default.
+fn request_timeout() -> String {
+    (3 * HANG_TIMEOUT).as_secs().to_string()
+}
+
 /// Starts the binary, with its queues in RabbitMQ if `STOMP_BROKER_AMQP` holds a URI.
 async fn start(options: &[&str]) -> (Program, SocketAddr) {
     let mut arguments = [&["--tcp", "127.0.0.1:0"], options].concat();
-    let uri = std::env::var("STOMP_BROKER_AMQP");
-    if let Ok(uri) = &uri {
+    let uri = rabbitmq_uri();
+    let timeout = request_timeout();
+    arguments.extend(["--request-timeout", &timeout]);
+    if let Some(uri) = &uri {
         within(delete_queues(uri)).await;
         arguments.extend(["--amqp", uri]);
         arguments.extend(WITH_RABBITMQ);
@@ -212,7 +221,8 @@ async fn connect_bystander(address: SocketAddr) -> Wire {
 
 #[tokio::test]
 async fn other_sessions_are_served_while_a_large_commit_waits_for_its_queue() {
-    let options = ["--tcp", "127.0.0.1:0", "--max-queue-size", "1"];
+    let timeout = request_timeout();
+    let options = ["--tcp", "127.0.0.1:0", "--max-queue-size", "1", "--request-timeout", &timeout];
     let program = spawn_broker(&[&options[..], &RAISED].concat());
     let address = program.address("tcp");
     let mut bystander = connect_bystander(address).await;
@@ -260,6 +270,7 @@ async fn other_sessions_are_served_while_a_large_commit_is_published() {
     let options = ["--tcp", "127.0.0.1:0", "--amqp", &uri];
     let mut command = broker_command();
     command.args(options).args(WITH_RABBITMQ).args(RAISED);
+    command.args(["--request-timeout", &request_timeout()]);
     let program = Program::run(command.env("TOKIO_WORKER_THREADS", "1"));
     let address = program.address("tcp");
     let mut consumer = connect(address).await;

@@ -1,6 +1,6 @@
 //! A SEND that names a queue which does not exist.
 
-use crate::support::{TestBroker, Wire, commands, header, start};
+use crate::support::{TestBroker, Wire, commands, header, rabbitmq_uri, start};
 
 /// Returns a session that has declared `/queue/a`, which another session has deleted since.
 async fn sender_to_deleted_queue(broker: &TestBroker) -> Wire {
@@ -50,7 +50,7 @@ async fn commit_keeps_its_job_if_the_result_has_no_queue() {
             .refused(&format!("BEGIN\ntransaction:t\n\n\0{other}{result}{ack}{commit}"))
             .await;
         let outcome = ["message", "published", "refused"].map(|name| header(&error, name));
-        if other.is_empty() || std::env::var_os("STOMP_BROKER_AMQP").is_none() {
+        if other.is_empty() || rabbitmq_uri().is_none() {
             assert_eq!(outcome, [Some("not_found"), None, None]);
         } else {
             assert_eq!(outcome, [Some("commit is incomplete"), Some("1"), Some("2")]);

@@ -13,7 +13,8 @@ use crate::support::{
 };
 use crate::websocket_client::Socket;
 
-const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:60000,0\n\n\0";
+/// The heart-beat timeout of 200 s must not end a session while a test still waits for that.
+const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:h\nheart-beat:100000,0\n\n\0";
 const SUBSCRIBE: &str = "SUBSCRIBE\nid:0\ndestination:/queue/jobs\nack:client-individual\n\n\0";
 const RESULT: &str = "SEND\ndestination:/queue/results\n";
 

@@ -4,7 +4,7 @@ use stomp_proto::Version;
 use stomp_proto::destination::Scheme;
 
 use crate::kubemq::start_kubemq;
-use crate::support::{TestBroker, header};
+use crate::support::{TestBroker, header, rabbitmq_uri};
 
 async fn start() -> TestBroker {
     start_kubemq(Scheme::Current).await
@@ -61,7 +61,7 @@ async fn repeated_headers_are_relayed_in_order_and_the_first_applies() {
             format!("SEND\ndestination:/topic/a\n{lines}destination:/topic/b\nreceipt:r\n\n\0");
         sender.request(&send).await;
         let message = receiver.receive().await;
-        if std::env::var("STOMP_BROKER_AMQP").is_ok() {
+        if rabbitmq_uri().is_some() {
             // An AMQP header table keeps only the first value of each name.
             assert!(message.contains("\nk:1\n") && !message.contains("\nk:2\n"), "{message}");
         } else {
