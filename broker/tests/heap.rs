@@ -11,13 +11,13 @@ mod markdown;
 use core::alloc::{GlobalAlloc, Layout};
 use core::sync::atomic::AtomicUsize;
 use core::sync::atomic::Ordering::Relaxed;
-use core::time::Duration;
 use std::alloc::System;
 use std::sync::{Mutex, PoisonError};
 
 use stomp_broker::backend::{Amqp, Backend, Memory, MemoryLimits};
 use stomp_broker::{Address, Broker, Config, Protocol};
 use stomp_proto::Limits;
+use stomp_test::HANG_TIMEOUT;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
@@ -157,7 +157,7 @@ fn rabbitmq() -> Amqp {
     // An unoptimised build on a busy machine can exceed the default timeouts. While it converts the
     // frames of a COMMIT, the runtime's only thread sends no heartbeat.
     let uri = std::env::var("STOMP_BROKER_AMQP").unwrap() + "?heartbeat=60";
-    Amqp::new(&uri).unwrap().allow_anonymous(true).request_timeout(Duration::from_secs(600))
+    Amqp::new(&uri).unwrap().allow_anonymous(true).request_timeout(5 * HANG_TIMEOUT)
 }
 
 /// Compares the peak of the heap with a row of the manual's table, in MiB.

@@ -13,6 +13,7 @@ use stomp_proto::codec::Limits;
 use stomp_proto::driver::Link;
 use stomp_proto::server::{ConnectResponse, Event};
 use stomp_proto::{HeartBeat, Server, ServerConfig};
+use stomp_test::HANG_TIMEOUT;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::{coop, yield_now};
@@ -25,8 +26,6 @@ use super::{Access, Stream, WebSocket};
 const CONTINUATION: u8 = 0x00;
 const TEXT: u8 = 0x01;
 const FIN: u8 = 0x80;
-/// Ends a test that makes no progress.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The session's heart-beat timeout. A later step would get a grace period.
 const SILENCE: Duration = Duration::from_millis(2500);
 
@@ -65,7 +64,7 @@ impl Session {
         let mut peeked = vec![0; input.len()];
         let (socket, sender) = socket_with(input).await;
         let arrival = async { while socket.peek(&mut peeked).await.unwrap() < peeked.len() {} };
-        timeout(TIMEOUT, arrival).await.unwrap();
+        timeout(HANG_TIMEOUT, arrival).await.unwrap();
         socket.writable().await.unwrap();
         let mut socket = WebSocket::new(Stream::Plain(socket), &Limits::SERVER, record()).await;
         socket.set_access(Access::Granted);
@@ -122,7 +121,7 @@ async fn task_yields_after_a_few_thousand_fragments_and_is_woken_again() {
             }
             if total == COUNT * frame_len { Poll::Ready(()) } else { Poll::Pending }
         });
-        timeout(TIMEOUT, read_all).await.expect("a wake-up was lost");
+        timeout(HANG_TIMEOUT, read_all).await.expect("a wake-up was lost");
     }
 }
 
@@ -159,7 +158,7 @@ async fn empty_fragments_do_not_keep_a_message_alive_for_ever() {
     let mut bytes = vec![0; 16 << 10];
     let (mut total, mut last_activity) = (0, 0);
     while total < COUNT * frame_len {
-        total += timeout(TIMEOUT, socket.read(&mut bytes)).await.unwrap().unwrap();
+        total += timeout(HANG_TIMEOUT, socket.read(&mut bytes)).await.unwrap().unwrap();
         if socket.take_new_data() {
             last_activity = total / frame_len;
         }

@@ -70,6 +70,7 @@ mod tests {
     async fn socket_accepts_bytes_again_after_a_slow_reader_takes_a_few() {
         use core::time::Duration;
 
+        use stomp_test::HANG_TIMEOUT;
         use tokio::io::{AsyncReadExt, AsyncWriteExt};
         use tokio::time::timeout;
 
@@ -84,7 +85,7 @@ mod tests {
             }
             server.write_all(b"x").await.unwrap();
         };
-        timeout(Duration::from_secs(20), progress).await.expect("the socket is still blocked");
+        timeout(HANG_TIMEOUT, progress).await.expect("the socket is still blocked");
     }
 
     #[tokio::test]

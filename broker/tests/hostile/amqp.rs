@@ -4,9 +4,11 @@ use core::time::Duration;
 use std::thread;
 use std::time::Instant;
 
+use stomp_test::HANG_TIMEOUT;
+
 use crate::attack::{Attack, Target, distinct};
 use crate::broker::MAX_SESSIONS;
-use crate::peer::{Peer, TIMEOUT, connect};
+use crate::peer::{Peer, connect};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
@@ -100,7 +102,7 @@ pub(crate) fn assert_resources_released(target: &Target, max_mib: usize) {
             return;
         }
         assert!(
-            start.elapsed() < TIMEOUT,
+            start.elapsed() < HANG_TIMEOUT,
             "the broker still has {memory} MiB and {threads} threads"
         );
         thread::sleep(Duration::from_millis(100));

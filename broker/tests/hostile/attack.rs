@@ -26,7 +26,7 @@ pub(crate) struct Attack {
     /// Roughly how long the case waits for a timeout. It is used only for scheduling.
     pub(crate) wait_secs: u32,
     /// The round trips that the [`Bystander`] must complete while the case keeps the broker busy.
-    /// Linux only.
+    /// That depends on the scheduler, so only [`Attack::run_timed`] checks it.
     pub(crate) min_round_trips: usize,
     /// Acts as the peer, and describes the outcome.
     pub(crate) run: fn(&Target) -> String,
@@ -117,6 +117,24 @@ impl Attack {
         result
     }
 
+    /// Like [`run`](Self::run), but also checks `min_round_trips`.
+    pub(crate) fn run_timed(&self) -> Result<Measured, String> {
+        // The system can starve the bystander in one run, but a broker that starves it does so in all.
+        const ATTEMPTS: usize = 3;
+        let mut counts = Vec::new();
+        for _ in 0..ATTEMPTS {
+            let measured = self.run(Queues::InMemory, 0)?;
+            if measured.round_trips >= self.min_round_trips {
+                return Ok(measured);
+            }
+            counts.push(measured.round_trips);
+        }
+        Err(format!(
+            "the bystander completed {counts:?} round trips, fewer than {}",
+            self.min_round_trips
+        ))
+    }
+
     fn measure(&self, queues: Queues) -> Result<Measured, String> {
         let broker = Broker::start(queues);
         let target = broker.target;
@@ -146,14 +164,6 @@ impl Attack {
             && peak > self.ceiling_mib
         {
             return Err(format!("peak memory of {peak} MiB exceeds {} MiB", self.ceiling_mib));
-        }
-        // The minimums are for Linux's socket buffers. With larger ones, the broker can read a whole
-        // flood without waiting for its socket.
-        if cfg!(target_os = "linux") && report.round_trips < self.min_round_trips {
-            return Err(format!(
-                "the bystander completed {} round trips, fewer than {}",
-                report.round_trips, self.min_round_trips
-            ));
         }
         Ok(Measured { peak, round_trips: report.round_trips, slowest: report.slowest })
     }

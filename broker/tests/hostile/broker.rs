@@ -3,6 +3,7 @@
 use std::fs;
 use std::process::Command;
 
+use stomp_test::HANG_TIMEOUT;
 use stomp_test::process::Program;
 
 use crate::attack::{Queues, Target};
@@ -31,6 +32,7 @@ impl Broker {
             let uri = std::env::var("STOMP_BROKER_AMQP").unwrap();
             command.args(["--amqp", &uri, "--allow-anonymous"]);
             command.args(["--max-sessions", &MAX_SESSIONS.to_string()]);
+            command.args(["--request-timeout", &HANG_TIMEOUT.as_secs().to_string()]);
         } else {
             // Longer than a peer needs to notice that the broker has stopped reading.
             command.args(["--request-timeout", "8"]);
@@ -68,6 +70,14 @@ impl Target {
     /// Returns the broker's number of threads. Linux only.
     pub(crate) fn threads(&self) -> usize {
         fs::read_dir(format!("/proc/{}/task", self.pid)).unwrap().count()
+    }
+
+    /// Returns the broker's number of sockets. Linux only.
+    pub(crate) fn sockets(&self) -> usize {
+        let files = fs::read_dir(format!("/proc/{}/fd", self.pid)).unwrap();
+        // A file may be closed while the directory is read.
+        let links = files.filter_map(|file| fs::read_link(file.ok()?.path()).ok());
+        links.filter(|link| link.to_string_lossy().starts_with("socket:")).count()
     }
 
     /// Reads a field of `/proc/PID/status`, and rounds it up.

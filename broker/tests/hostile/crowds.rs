@@ -4,8 +4,10 @@ use core::time::Duration;
 use std::thread;
 use std::time::Instant;
 
+use stomp_test::HANG_TIMEOUT;
+
 use crate::attack::{Attack, Target, distinct};
-use crate::peer::{CREDENTIALS, Peer, TIMEOUT};
+use crate::peer::{CREDENTIALS, Peer};
 use crate::tls::handshake_record;
 use crate::websocket::HANDSHAKE;
 
@@ -93,7 +95,7 @@ fn slow_loris(target: &Target) -> String {
         if endings.iter().all(Option::is_some) {
             break;
         }
-        assert!(start.elapsed() < TIMEOUT, "the broker did not close every connection");
+        assert!(start.elapsed() < HANG_TIMEOUT, "the broker did not close every connection");
         thread::sleep(Duration::from_millis(100));
     }
     distinct(endings.into_iter().flatten())

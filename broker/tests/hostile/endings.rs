@@ -2,6 +2,9 @@
 
 use core::time::Duration;
 use std::thread;
+use std::time::Instant;
+
+use stomp_test::HANG_TIMEOUT;
 
 use crate::attack::{Attack, Target, distinct, repetitions};
 use crate::peer::{Peer, connect};
@@ -80,6 +83,7 @@ fn half_closed_in_the_middle(target: &Target) -> String {
 }
 
 fn half_closed_without_reading(target: &Target) -> String {
+    let sockets_before = cfg!(target_os = "linux").then(|| target.sockets());
     let mut peer = Peer::login(target.tcp);
     let receipt = "r".repeat(16 << 10);
     for _ in 0..1000 {
@@ -91,8 +95,17 @@ fn half_closed_without_reading(target: &Target) -> String {
     let mut observer = Peer::login(target.tcp);
     observer.send("SUBSCRIBE\nid:0\ndestination:/queue/done\n\n\0");
     observer.frame();
-    // The broker has read everything. Wait for twice its close timeout.
-    thread::sleep(Duration::from_secs(10));
+    // The broker has read everything, so its close timeout is running.
+    if let Some(before) = sockets_before {
+        let start = Instant::now();
+        // The observer's socket stays open.
+        while target.sockets() > before + 1 {
+            assert!(start.elapsed() < HANG_TIMEOUT, "the broker did not close the connection");
+            thread::sleep(Duration::from_millis(100));
+        }
+    } else {
+        thread::sleep(Duration::from_secs(10));
+    }
     let received = peer.count_remaining_frames();
     // That timeout grows with the last write, which only Linux keeps small (`TCP_NOTSENT_LOWAT`).
     if cfg!(target_os = "linux") {

@@ -7,6 +7,8 @@ use std::net::{Shutdown, TcpStream};
 use std::thread;
 use std::time::Instant;
 
+use stomp_test::HANG_TIMEOUT;
+
 use crate::attack::{Queues, Target, catch_panic};
 
 pub(crate) const PASSCODE: &str = "markedpasscode";
@@ -14,9 +16,6 @@ pub(crate) const PASSCODE: &str = "markedpasscode";
 pub(crate) const CREDENTIALS: [&str; 2] = ["markedlogin", PASSCODE];
 /// Credentials that look like a STOMP command.
 pub(crate) const UPPER_CASE_CREDENTIALS: [&str; 2] = ["MARKEDLOGIN", "MARKEDPASSCODE"];
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-/// A write that blocks this long counts as stalled.
-const STALL: Duration = Duration::from_secs(5);
 /// [`Peer::flood_until_stalled`] gives up after `PAUSES` consecutive periods of this length without progress.
 const PAUSE: Duration = Duration::from_millis(400);
 const PAUSES: u32 = 5;
@@ -50,8 +49,8 @@ impl Peer {
     pub(crate) fn open(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_nodelay(true).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        stream.set_write_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
+        stream.set_write_timeout(Some(HANG_TIMEOUT)).unwrap();
         Self { stream, inbox: Vec::new(), taken: 0, last: None, has_ended: false }
     }
 
@@ -98,11 +97,11 @@ impl Peer {
     pub(crate) fn flood(&mut self, bytes: &[u8]) -> Flood {
         self.write_until(bytes, |peer, blocked_for| {
             while matches!(peer.read(), Ok(1..)) {}
-            blocked_for >= STALL
+            blocked_for >= HANG_TIMEOUT
         })
     }
 
-    /// Like [`flood`](Self::flood), but reads nothing and detects a stall sooner. After each pause the
+    /// Like [`flood`](Self::flood), but reads nothing and expects a stall. After each pause the
     /// broker must answer `other`, which shows that it has stopped reading and is not merely slow.
     pub(crate) fn flood_until_stalled(&mut self, other: &mut Self, bytes: &[u8]) -> Flood {
         let mut rest = bytes;
@@ -175,7 +174,7 @@ impl Peer {
             let flood = scope.spawn(move || {
                 let start = Instant::now();
                 let mut written = 0;
-                while start.elapsed() < TIMEOUT {
+                while start.elapsed() < HANG_TIMEOUT {
                     if let Err(error) = writer.write_all(piece) {
                         return error.kind();
                     }

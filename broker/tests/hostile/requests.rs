@@ -104,14 +104,14 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "subscribes-and-unsubscribes",
-        action: "subscribes to a topic and unsubscribes, up to 20,000 times",
+        action: "subscribes to a topic and unsubscribes, 20,000 times",
         expected: "no reply",
         logged: "peer closed the connection",
         min_round_trips: 10,
         run: |target| {
             let mut peer = Peer::login(target.tcp);
             let pair = b"SUBSCRIBE\nid:0\ndestination:/topic/a\n\n\0UNSUBSCRIBE\nid:0\n\n\0";
-            peer.send(pair.repeat(repetitions(20_000)));
+            peer.send(pair.repeat(20_000));
             expect_no_reply(peer)
         },
         ..Attack::DEFAULT

@@ -7,11 +7,12 @@ use std::net::TcpStream;
 use std::sync::LazyLock;
 
 use rcgen::{CertifiedKey, KeyPair, generate_simple_self_signed};
+use stomp_test::HANG_TIMEOUT;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::attack::{Attack, Target};
-use crate::peer::{Flood, PASSCODE, Peer, TIMEOUT, connect};
+use crate::peer::{Flood, PASSCODE, Peer, connect};
 
 pub(crate) const ATTACKS: &[Attack] = &[
     Attack {
@@ -119,7 +120,7 @@ fn log_in(target: &Target) -> StreamOwned<ClientConnection, TcpStream> {
         .with_no_client_auth();
     let connection = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap());
     let socket = TcpStream::connect(target.tls).unwrap();
-    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    socket.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
     let mut stream = StreamOwned::new(connection.unwrap(), socket);
     stream.write_all(connect("1.2").as_bytes()).unwrap();
     let mut connected = Vec::new();

@@ -106,14 +106,14 @@ pub(crate) const ATTACKS: &[Attack] = &[
     },
     Attack {
         name: "ws-empty-fragments",
-        action: "a WebSocket message in up to 1,000,000 empty fragments, and a last one with a BEGIN",
+        action: "a WebSocket message in 1,000,000 empty fragments, and a last one with a BEGIN",
         expected: "its RECEIPT",
         logged: "connection was lost",
         min_round_trips: 10,
         run: |target| {
             let mut peer = login(target);
             peer.send(fragment(TEXT, b""));
-            peer.send(fragment(CONTINUATION, b"").repeat(repetitions(1_000_000)));
+            peer.send(fragment(CONTINUATION, b"").repeat(1_000_000));
             let begin = b"BEGIN\ntransaction:t\nreceipt:r\n\n\0";
             peer.send(message(CONTINUATION, begin));
             assert_eq!(next(&mut peer), (TEXT, b"RECEIPT\nreceipt-id:r\n\n\0".to_vec()));
