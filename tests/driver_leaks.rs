@@ -18,12 +18,12 @@ use stomp_proto::server::ConnectResponse;
 use stomp_proto::{
     Client, ClientConfig, CloseReason, HeartBeat, Server, ServerConfig, client, server,
 };
+use stomp_test::HANG_TIMEOUT;
 use stomp_test::peer::{
-    CLOSE_KINDS, CloseKind, LIMIT, SESSION_STAGES, SessionStage, assert_ended, assert_reason,
-    close_as, play, read_frame, sockets,
+    CLOSE_KINDS, CloseKind, SESSION_STAGES, SessionStage, assert_ended, assert_reason, close_as,
+    play, read_frame, sockets,
 };
 
-const HEART_BEAT: HeartBeat = HeartBeat { outgoing: 1000, incoming: 1000 };
 const CONNECT: &[u8] = b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:1000,1000\n\n\0";
 
 /// Larger than the socket buffers, so that the write blocks if the peer does not read.
@@ -57,7 +57,7 @@ fn driver_finishes_however_the_peer_closes() {
     let begin = Instant::now();
     while open_resources() != before {
         assert!(
-            begin.elapsed() < LIMIT,
+            begin.elapsed() < HANG_TIMEOUT,
             "{:?} descriptors and threads, before {before:?}",
             open_resources()
         );
@@ -85,8 +85,8 @@ fn drive<S: Session<Instant = Instant>>(
 fn both_ends_end_cleanly() {
     let (near, far) = sockets();
     thread::scope(|scope| {
-        let broker = scope.spawn(|| run_server(far));
-        assert_eq!(run_client(near, b"hi"), "disconnected");
+        let broker = scope.spawn(|| run_server(far, Timeouts::LONG));
+        assert_eq!(run_client(near, b"hi", Timeouts::LONG), "disconnected");
         assert_eq!(broker.join().unwrap(), "disconnected");
     });
 }
@@ -139,7 +139,7 @@ fn connected_client() -> (Driver<Client>, TcpStream) {
 /// The broker refuses a frame that is too long, and closes while the client still writes it.
 fn error_frame_is_reported_after_a_failed_write() {
     let (near, mut far) = sockets();
-    let client = thread::spawn(|| run_client(near, &vec![b'x'; LARGE]));
+    let client = thread::spawn(|| run_client(near, &vec![b'x'; LARGE], Timeouts::LONG));
     far.set_nodelay(true).unwrap();
     play(&mut far, SessionStage::Connected).unwrap();
     far.read_exact(&mut [0; 100]).unwrap();
@@ -153,10 +153,11 @@ fn client_finishes_when_peer_closes(stage: SessionStage, how: CloseKind, body: &
     let (near, mut far) = sockets();
     let case = format!("client, {stage:?}, {how:?}, {} bytes", body.len());
     let ((reason_tx, reason_rx), body) = (mpsc::channel(), body.to_vec());
-    let client = thread::spawn(move || reason_tx.send(run_client(near, &body)).unwrap());
+    let timeouts = Timeouts::for_peer(stage, how);
+    let client = thread::spawn(move || reason_tx.send(run_client(near, &body, timeouts)).unwrap());
     play(&mut far, stage).unwrap();
     let kept_open = close_as(far, how).unwrap();
-    let reason = reason_rx.recv_timeout(LIMIT).expect(&case);
+    let reason = reason_rx.recv_timeout(HANG_TIMEOUT).expect(&case);
     client.join().unwrap();
     assert_reason(&reason, stage, how, &case);
     if let Some(mut socket) = kept_open {
@@ -169,34 +170,41 @@ fn server_finishes_when_peer_closes(stage: SessionStage, how: CloseKind) {
     let (mut near, far) = sockets();
     let case = format!("server, {stage:?}, {how:?}");
     let (reason_tx, reason_rx) = mpsc::channel();
-    let server = thread::spawn(move || reason_tx.send(run_server(far)).unwrap());
-    near.set_read_timeout(Some(LIMIT)).unwrap();
+    // The server accepts every CONNECT that it reads.
+    let reached = if stage == SessionStage::ConnectRead { SessionStage::Connected } else { stage };
+    let timeouts = Timeouts::for_peer(reached, how);
+    let server = thread::spawn(move || reason_tx.send(run_server(far, timeouts)).unwrap());
+    near.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
+    // These share one write, because a pause between them could become a heart-beat timeout.
+    let mut requests = Vec::new();
     if stage >= SessionStage::ConnectRead {
-        near.write_all(CONNECT).unwrap();
+        requests.extend(CONNECT);
     }
+    if stage >= SessionStage::SendRead {
+        requests.extend(b"SEND\ndestination:/queue/a\nreceipt:1\n\nhi\0");
+    }
+    if stage >= SessionStage::MidFrame {
+        requests.extend(b"SEND\ndestination:/queue/a\n\nhal");
+    }
+    near.write_all(&requests).unwrap();
     if stage >= SessionStage::Connected {
         assert!(read_frame(&mut near).unwrap().starts_with("CONNECTED\n"));
     }
     if stage >= SessionStage::SendRead {
-        near.write_all(b"SEND\ndestination:/queue/a\nreceipt:1\n\nhi\0").unwrap();
         assert_eq!(read_frame(&mut near).unwrap(), "RECEIPT\nreceipt-id:1\n\n");
     }
-    if stage >= SessionStage::MidFrame {
-        near.write_all(b"SEND\ndestination:/queue/a\n\nhal").unwrap();
-    }
     let kept_open = close_as(near, how).unwrap();
-    let reason = reason_rx.recv_timeout(LIMIT).expect(&case);
+    let reason = reason_rx.recv_timeout(HANG_TIMEOUT).expect(&case);
     server.join().unwrap();
-    let stage = if stage == SessionStage::ConnectRead { SessionStage::Connected } else { stage };
-    assert_reason(&reason, stage, how, &case);
+    assert_reason(&reason, reached, how, &case);
     if let Some(mut socket) = kept_open {
         assert_ended(&mut socket);
     }
 }
 
 /// Sends `body`, and disconnects when that is confirmed. Returns the close reason.
-fn run_client(socket: TcpStream, body: &[u8]) -> String {
-    let config = ClientConfig::new("h").heart_beat(HEART_BEAT).limits(limits());
+fn run_client(socket: TcpStream, body: &[u8], timeouts: Timeouts) -> String {
+    let config = ClientConfig::new("h").heart_beat(timeouts.heart_beat).limits(timeouts.limits());
     let client = Client::new(config, Instant::now()).unwrap();
     let mut reason = None;
     drive(client, socket, |client, event| match event {
@@ -215,13 +223,15 @@ fn run_client(socket: TcpStream, body: &[u8]) -> String {
 }
 
 /// Confirms everything. Returns the close reason.
-fn run_server(socket: TcpStream) -> String {
-    let config = ServerConfig::new().limits(limits());
+fn run_server(socket: TcpStream, timeouts: Timeouts) -> String {
+    let config = ServerConfig::new().limits(timeouts.limits());
     let server = Server::<Instant, ()>::new(config, Instant::now());
     let mut reason = None;
     drive(server, socket, |server, event| match event {
         server::Event::Connect { responder, .. } => {
-            server.accept(responder, &ConnectResponse::new("s").heart_beat(HEART_BEAT)).unwrap();
+            server
+                .accept(responder, &ConnectResponse::new("s").heart_beat(timeouts.heart_beat))
+                .unwrap();
         }
         server::Event::Send { responder, .. } | server::Event::Disconnect { responder, .. } => {
             server.confirm(responder);
@@ -232,10 +242,36 @@ fn run_server(socket: TcpStream) -> String {
     reason.expect("Closed")
 }
 
-/// Short timeouts, for peers that never answer.
-fn limits() -> Limits {
-    let mut limits = Limits::SERVER;
-    limits.connect_timeout = Duration::from_secs(1);
-    limits.close_timeout = Duration::from_secs(1);
-    limits
+/// How long a session waits for its peer.
+#[derive(Clone, Copy)]
+struct Timeouts {
+    connect: Duration,
+    heart_beat: HeartBeat,
+}
+
+impl Timeouts {
+    /// Without heart-beats, because an unread one turns a slow peer's close into a reset.
+    const LONG: Self =
+        Self { connect: HANG_TIMEOUT, heart_beat: HeartBeat { outgoing: 0, incoming: 0 } };
+
+    /// Shortens only the timeout that must end the session, so that a slow peer reaches no other.
+    fn for_peer(stage: SessionStage, how: CloseKind) -> Self {
+        if how != CloseKind::Silence {
+            Self::LONG
+        } else if stage < SessionStage::Connected {
+            Self { connect: Duration::from_secs(3), ..Self::LONG }
+        } else {
+            Self { heart_beat: HeartBeat { outgoing: 1000, incoming: 1000 }, ..Self::LONG }
+        }
+    }
+
+    fn limits(self) -> Limits {
+        Limits {
+            connect_timeout: self.connect,
+            disconnect_timeout: HANG_TIMEOUT,
+            // This expires for each peer that keeps its socket open.
+            close_timeout: Duration::from_secs(1),
+            ..Limits::SERVER
+        }
+    }
 }

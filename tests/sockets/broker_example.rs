@@ -12,7 +12,8 @@ use std::thread::{self, JoinHandle};
 
 use socket2::SockRef;
 use stomp_proto::{Limits, ServerConfig};
-use stomp_test::peer::{CloseKind, LIMIT, close_as, read_frame, sockets};
+use stomp_test::HANG_TIMEOUT;
+use stomp_test::peer::{CloseKind, close_as, read_frame, sockets};
 
 use self::example::connection::Connection;
 use self::example::queues::Queues;
@@ -70,8 +71,12 @@ fn session_that_never_logs_in_ends_and_changes_nothing() {
     for input in ["", "CONNECT\nacc", &send(9, ""), &wrong, &missing] {
         for how in [CloseKind::Close, CloseKind::Reset, CloseKind::HalfClose, CloseKind::Silence] {
             let broker = Broker::default();
-            let short = Duration::from_millis(100);
-            let limits = Limits { connect_timeout: short, close_timeout: short, ..Limits::SERVER };
+            let mut limits = Limits::SERVER;
+            // Another client could find the connection closed before it has ended it.
+            if how == CloseKind::Silence {
+                limits.connect_timeout = Duration::from_millis(100);
+                limits.close_timeout = Duration::from_millis(100);
+            }
             let mut client = broker.open(ServerConfig::new().limits(limits));
             client.write(input);
             client.close(how);
@@ -252,7 +257,7 @@ fn backlog_holds_up_neither_another_queue_nor_a_request() {
 fn served_socket_has_keepalive() {
     let (mut socket, accepted) = sockets();
     // The observer keeps the connection open if `serve` fails.
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    socket.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
     let observer = accepted.try_clone().unwrap();
     thread::spawn(|| example::serve(accepted, &Queues::default(), None));
     socket.write_all(b"CONNECT\n\n\0").unwrap();
@@ -273,7 +278,7 @@ struct Broker(Arc<Queues>);
 
 impl Broker {
     fn start(&self, socket: TcpStream, accepted: TcpStream, config: ServerConfig) -> Peer {
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
+        socket.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
         socket.set_nodelay(true).unwrap();
         let queues = Arc::clone(&self.0);
         let session = thread::spawn(move || {

@@ -7,15 +7,13 @@ mod broker_example;
 mod examples;
 mod loopback;
 
-use core::time::Duration;
 use std::panic;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 
-type Outcome<T> = Result<T, Box<dyn core::error::Error + Send + Sync>>;
+use stomp_test::HANG_TIMEOUT;
 
-/// Only a hanging test reaches this timeout.
-const TIMEOUT: Duration = Duration::from_secs(120);
+type Outcome<T> = Result<T, Box<dyn core::error::Error + Send + Sync>>;
 
 type Thread<T> = JoinHandle<Outcome<T>>;
 
@@ -29,7 +27,7 @@ fn with_timeout<T: Send + 'static>(
         let _done_tx = done_tx;
         test()
     });
-    let hangs = done_rx.recv_timeout(TIMEOUT) == Err(RecvTimeoutError::Timeout);
+    let hangs = done_rx.recv_timeout(HANG_TIMEOUT) == Err(RecvTimeoutError::Timeout);
     assert!(!hangs, "the test hangs");
     join(thread)
 }

@@ -7,8 +7,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 
 use socket2::{Domain, SockRef, Socket, Type};
 
-/// The timeout for any single step. Only a hanging test reaches it.
-pub const LIMIT: Duration = Duration::from_secs(60);
+use crate::HANG_TIMEOUT;
 
 /// The stage of the session at which the peer stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,7 +79,7 @@ impl ClosedPort {
 
 /// Acts as the broker until the session reaches `stage`.
 pub fn play(socket: &mut TcpStream, stage: SessionStage) -> io::Result<()> {
-    socket.set_read_timeout(Some(LIMIT))?;
+    socket.set_read_timeout(Some(HANG_TIMEOUT))?;
     if stage >= SessionStage::ConnectRead {
         assert!(read_frame(socket)?.starts_with("CONNECT\n"));
     }
@@ -128,7 +127,7 @@ pub fn read_frame(socket: &mut impl Read) -> io::Result<String> {
 /// Reads the remaining input, and asserts that the other end has shut down or closed its socket.
 pub fn assert_ended(socket: &mut TcpStream) {
     // macOS refuses to set options on a socket that was reset. Reading it does not block.
-    if let Err(error) = socket.set_read_timeout(Some(Duration::from_secs(10))) {
+    if let Err(error) = socket.set_read_timeout(Some(HANG_TIMEOUT)) {
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
     }
     if let Err(error) = socket.read_to_end(&mut Vec::new()) {

@@ -10,7 +10,7 @@ use std::sync::mpsc::{self, Receiver};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::HANG_TIMEOUT;
 
 /// A running program whose output is captured.
 pub struct Program {
@@ -78,7 +78,7 @@ impl Program {
 
     /// Waits for the next line of standard output.
     pub fn line(&self) -> String {
-        match self.stdout.recv_timeout(TIMEOUT) {
+        match self.stdout.recv_timeout(HANG_TIMEOUT) {
             Ok(line) => line,
             Err(error) => panic!("expected a line of output: {error}\n{}", self.stderr()),
         }
@@ -154,7 +154,7 @@ impl Drop for Program {
 fn wait_until(mut condition: impl FnMut() -> bool) -> bool {
     let start = Instant::now();
     while !condition() {
-        if start.elapsed() > TIMEOUT {
+        if start.elapsed() > HANG_TIMEOUT {
             return false;
         }
         thread::sleep(Duration::from_millis(10));

@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use stomp_broker::Protocol;
 use stomp_broker::backend::{Memory, MemoryLimits};
-use stomp_test::peer::{LIMIT, read_frame};
+use stomp_test::HANG_TIMEOUT;
+use stomp_test::peer::read_frame;
 use stomp_tokio::{Address, Client};
 use tokio::time::timeout;
 
@@ -81,7 +82,7 @@ impl Broker {
     pub(crate) fn socket(&self) -> TcpStream {
         let socket = TcpStream::connect((self.address.host(), self.address.port())).unwrap();
         socket.set_nodelay(true).unwrap();
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
+        socket.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
         socket
     }
 
@@ -117,23 +118,38 @@ impl Broker {
         }
     }
 
-    /// Consumes a queue. A marker shows where it ends, and a pause lets late requeues arrive.
+    /// Consumes a queue. A marker shows where it ends, and a pause lets unexpected requeues arrive.
     pub(crate) async fn drain(&self, queue: &str) -> Vec<String> {
+        self.drain_until(queue, |_| true).await
+    }
+
+    /// Like [`drain`](Self::drain), but also waits until the bodies are complete, because a broker
+    /// can requeue the messages of an ended session long after the marker. If they stay incomplete,
+    /// it returns them after a timeout.
+    pub(crate) async fn drain_until(
+        &self,
+        queue: &str,
+        is_complete: impl Fn(&[String]) -> bool,
+    ) -> Vec<String> {
         self.client.send(queue).body("end").await.unwrap();
         let mut messages = self.client.subscribe(queue).await.unwrap();
         let mut bodies = Vec::new();
-        let mut limit = LIMIT;
+        let mut has_marker = false;
+        let mut limit = HANG_TIMEOUT;
         while let Ok(message) = timeout(limit, messages.recv()).await {
             let message = message.unwrap();
             let body = String::from_utf8(message.body().to_vec()).unwrap();
             message.ack().await.unwrap();
             if body == "end" {
-                limit = Duration::from_millis(500);
+                has_marker = true;
             } else {
                 bodies.push(body);
             }
+            if has_marker && is_complete(&bodies) {
+                limit = Duration::from_millis(500);
+            }
         }
-        assert_ne!(limit, LIMIT, "the marker did not arrive");
+        assert!(has_marker, "the marker did not arrive");
         bodies
     }
 }

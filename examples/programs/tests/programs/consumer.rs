@@ -57,7 +57,9 @@ async fn stopped_runs_print_or_keep_each_message(broker: &Broker) {
             missing.remove(line.trim_matches(['b', '"']));
         }
     }
-    for body in broker.drain(&queue).await {
+    let is_complete = |kept: &[String]| missing.iter().all(|body| kept.contains(body));
+    let kept = broker.drain_until(&queue, is_complete).await;
+    for body in kept {
         missing.remove(&body);
     }
     assert_eq!(missing, [].into());

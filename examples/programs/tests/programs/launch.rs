@@ -3,7 +3,7 @@
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 
-use stomp_test::peer::LIMIT;
+use stomp_test::HANG_TIMEOUT;
 use stomp_test::process::Program;
 
 use crate::gateway::GATEWAY;
@@ -31,13 +31,13 @@ pub(crate) fn listen() -> (TcpListener, String) {
 
 pub(crate) fn accept(listener: &TcpListener) -> TcpStream {
     let (socket, _) = listener.accept().unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    socket.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
     socket
 }
 
 pub(crate) fn connect(address: &str) -> TcpStream {
     let socket = TcpStream::connect(address).unwrap();
     socket.set_nodelay(true).unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    socket.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
     socket
 }

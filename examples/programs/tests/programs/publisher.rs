@@ -3,11 +3,12 @@
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stomp_programs::publisher::Publisher;
 use stomp_proto::Limits;
-use stomp_test::peer::{CloseKind, LIMIT, assert_ended, close_as, read_frame, sockets};
+use stomp_test::HANG_TIMEOUT;
+use stomp_test::peer::{CloseKind, assert_ended, close_as, read_frame, sockets};
 use stomp_test::process::Program;
 use tokio::time::timeout;
 
@@ -26,7 +27,7 @@ async fn program_publishes_a_persistent_message(broker: &Broker) {
     let end = Program::start(PUBLISHER, &broker.rename_queue("/queue/a", &queue)).end();
     assert!(end.is_success() && end.stderr.is_empty(), "{end:?}");
     let mut messages = broker.client.subscribe(queue).await.unwrap();
-    let message = timeout(LIMIT, messages.recv()).await.unwrap().unwrap();
+    let message = timeout(HANG_TIMEOUT, messages.recv()).await.unwrap().unwrap();
     assert_eq!(message.body(), "hello");
     assert_eq!(message.header("persistent").as_deref(), Some("true"));
     message.ack().await.unwrap();
@@ -37,7 +38,7 @@ on_every_broker!(confirmed_messages_are_stored_without_close);
 async fn confirmed_messages_are_stored_without_close(broker: &Broker) {
     let queue = broker.queue().await;
     let bodies = ["tea".to_owned(), String::new(), "a\0b".to_owned(), "x".repeat(1 << 20)];
-    let mut publisher = Publisher::open(broker.socket(), "/", GUEST, LIMIT).unwrap();
+    let mut publisher = Publisher::open(broker.socket(), "/", GUEST, HANG_TIMEOUT).unwrap();
     for body in &bodies {
         publisher.publish(&queue, body.as_bytes()).unwrap();
     }
@@ -49,7 +50,7 @@ on_every_broker!(refused_send_has_the_reason_and_ends_the_publisher);
 
 async fn refused_send_has_the_reason_and_ends_the_publisher(broker: &Broker) {
     let queue = broker.queue().await;
-    let mut publisher = Publisher::open(broker.socket(), "/", GUEST, LIMIT).unwrap();
+    let mut publisher = Publisher::open(broker.socket(), "/", GUEST, HANG_TIMEOUT).unwrap();
     publisher.publish(&queue, b"before").unwrap();
     let error = publisher.publish(broker.forbidden(), b"refused").unwrap_err().to_string();
     let cause = if broker.kind == Kind::ActiveMq { "not authorized" } else { "missing" };
@@ -64,7 +65,7 @@ async fn refused_send_has_the_reason_and_ends_the_publisher(broker: &Broker) {
 async fn wrong_passcode_has_the_reason() {
     for kind in [Kind::RabbitMq, Kind::Gateway] {
         let socket = Broker::connect(kind).await.socket();
-        let error = Publisher::open(socket, "/", ("guest", "wrong"), LIMIT).err().unwrap();
+        let error = Publisher::open(socket, "/", ("guest", "wrong"), HANG_TIMEOUT).err().unwrap();
         assert!(error.to_string().to_lowercase().contains("access refused"), "{kind:?}: {error}");
     }
 }
@@ -103,7 +104,7 @@ fn late_receipt_does_not_confirm_the_next_message() {
 fn broker_that_left_while_the_publisher_was_idle_fails_every_call() {
     let _files = reserve_files();
     for how in [CloseKind::Close, CloseKind::Reset, CloseKind::HalfClose] {
-        let (mut publisher, broker) = connected(LIMIT);
+        let (mut publisher, broker) = connected(HANG_TIMEOUT);
         let _open_socket = close_as(broker, how).unwrap();
         for _ in 0..2 {
             let error = publisher.publish("/q", b"tea").unwrap_err();
@@ -115,7 +116,7 @@ fn broker_that_left_while_the_publisher_was_idle_fails_every_call() {
 
 #[test]
 fn error_that_arrived_while_the_publisher_was_idle_is_reported() {
-    let (mut publisher, mut broker) = connected(LIMIT);
+    let (mut publisher, mut broker) = connected(HANG_TIMEOUT);
     broker.write_all(b"ERROR\nmessage:shutting down\n\n\0").unwrap();
     let error = publisher.publish("/q", b"tea").unwrap_err();
     assert_eq!(error.to_string(), r#"broker reported "shutting down""#);
@@ -147,11 +148,11 @@ fn publisher_recovers_when_a_broker_that_filled_its_outbox_reads_again() {
             confirm(&mut broker, &frame);
         }
     });
-    let has_recovered = (0..1000).any(|_| {
+    let start = Instant::now();
+    while let Err(error) = publisher.publish("/q", b"tea") {
+        assert!(start.elapsed() < HANG_TIMEOUT, "the publisher does not recover: {error}");
         thread::sleep(Duration::from_millis(20));
-        publisher.publish("/q", b"tea").is_ok()
-    });
-    assert!(has_recovered);
+    }
     publisher.close().unwrap();
     script.join().unwrap();
 }
@@ -179,7 +180,7 @@ fn close_waits_for_the_answer_to_disconnect() {
 /// Returns an open publisher, and the broker's end of its connection.
 fn connected(timeout: Duration) -> (Publisher, TcpStream) {
     let (socket, mut broker) = sockets();
-    broker.set_read_timeout(Some(LIMIT)).unwrap();
+    broker.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
     let opening = thread::spawn(move || Publisher::open(socket, "/", GUEST, timeout));
     read_frame(&mut broker).unwrap();
     broker.write_all(b"CONNECTED\nversion:1.2\n\n\0").unwrap();

@@ -84,7 +84,8 @@ async fn check_worker(broker: &Broker, address: &str) {
         let sent = producer.stop().await;
         let answered = broker.drain(&answers).await.len();
         assert!(answered > 0, "round {round}");
-        assert_eq!(answered + broker.drain(&orders).await.len(), sent, "round {round}");
+        let kept = broker.drain_until(&orders, |kept| answered + kept.len() >= sent).await;
+        assert_eq!(answered + kept.len(), sent, "round {round}");
     }
 }
 

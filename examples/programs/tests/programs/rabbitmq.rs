@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use stomp_test::peer::LIMIT;
+use stomp_test::HANG_TIMEOUT;
 use stomp_test::process::Program;
 use stomp_tokio::{Address, Backoff, Client, Config, Resend, SendError};
 use tokio::task::spawn_blocking;
@@ -52,7 +52,7 @@ async fn tasks_client_publishes_ticks() {
     let mut ticks = client.subscribe("/topic/clock").await.unwrap();
     let address = address("STOMP_RABBITMQ").to_string();
     let _program = Program::start(env!("CARGO_BIN_EXE_tasks"), &address);
-    assert_eq!(timeout(LIMIT, ticks.recv()).await.unwrap().unwrap().body(), "tick");
+    assert_eq!(timeout(HANG_TIMEOUT, ticks.recv()).await.unwrap().unwrap().body(), "tick");
 }
 
 #[tokio::test]
@@ -81,8 +81,11 @@ async fn sender_behind_the_gateway_gives_up_only_on_the_message_that_is_too_larg
     let client = config.connect().await.unwrap();
     let large = client.send("/topic/sizes").body(vec![b'x'; 5 << 20]).start().await;
     let smaller = client.send("/topic/sizes").body(vec![b'x'; 3 << 20]).start().await;
-    assert_eq!(timeout(LIMIT, large).await.unwrap(), Err(SendError::Unknown { received: false }));
-    assert_eq!(timeout(LIMIT, smaller).await.unwrap(), Ok(()));
+    assert_eq!(
+        timeout(HANG_TIMEOUT, large).await.unwrap(),
+        Err(SendError::Unknown { received: false })
+    );
+    assert_eq!(timeout(HANG_TIMEOUT, smaller).await.unwrap(), Ok(()));
 }
 
 fn assert_finishes(program: Program, last_line: &str, name: &str) {

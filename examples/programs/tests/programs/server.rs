@@ -7,16 +7,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use socket2::SockRef;
+use stomp_test::HANG_TIMEOUT;
+use stomp_test::peer::{assert_ended, read_frame};
+use stomp_test::process::Program;
 
 use crate::launch;
 use crate::limits::reserve_files;
-use stomp_test::peer::{LIMIT, assert_ended, read_frame};
-use stomp_test::process::Program;
 
 const CONNECT: &[u8] = b"CONNECT\naccept-version:1.2\nhost:h\n\n\0";
-
-/// The time within which the server must release the resources of a connection.
-const DEADLINE: Duration = Duration::from_secs(30);
 
 /// The behaviour of a client. It returns its socket if it keeps it open.
 type Client = fn(TcpStream) -> Option<TcpStream>;
@@ -100,7 +98,11 @@ fn server_accepts_again_after_running_out_of_file_descriptors() {
     let many: Vec<_> = (0..2 * DESCRIPTORS).map(|_| connect()).collect();
     let start = Instant::now();
     while program.resources().0 < DESCRIPTORS {
-        assert!(start.elapsed() < LIMIT, "{:?} descriptors and threads", program.resources());
+        assert!(
+            start.elapsed() < HANG_TIMEOUT,
+            "{:?} descriptors and threads",
+            program.resources()
+        );
         thread::sleep(Duration::from_millis(10));
     }
     let waiting = connect();
@@ -145,14 +147,14 @@ fn run(kind: &str, count: usize, client: Client) {
     assert_eq!(disconnected(connect()).read(&mut [0]).unwrap(), 0, "{kind}");
 }
 
-/// Waits until the program's descriptors and threads are at most `baseline`, or until the deadline.
+/// Waits until the program's descriptors and threads are at most `baseline`, or until the timeout.
 /// Returns the last counts.
 fn wait_for_release(program: &Program, baseline: (usize, usize)) -> (usize, usize) {
     let start = Instant::now();
     loop {
         let counts = program.resources();
         let is_released = counts.0 <= baseline.0 && counts.1 <= baseline.1;
-        if is_released || start.elapsed() > DEADLINE {
+        if is_released || start.elapsed() > HANG_TIMEOUT {
             return counts;
         }
         thread::sleep(Duration::from_millis(50));

@@ -5,7 +5,8 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
-use stomp_test::peer::{LIMIT, read_frame};
+use stomp_test::HANG_TIMEOUT;
+use stomp_test::peer::read_frame;
 use stomp_test::process::Program;
 use tempfile::tempdir;
 
@@ -66,6 +67,6 @@ fn start(name: &str) -> (Program, StreamOwned<ServerConnection, TcpStream>) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tls"));
     let program = Program::run(command.args(["127.0.0.1", &port]).arg(ca_file));
     let socket = listener.accept().unwrap().0;
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    socket.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
     (program, StreamOwned::new(ServerConnection::new(config.into()).unwrap(), socket))
 }

@@ -8,7 +8,7 @@ mod programs;
 
 use std::time::Duration;
 
-use stomp_test::peer::LIMIT;
+use stomp_test::HANG_TIMEOUT;
 use stomp_test::quick_or_full;
 use tokio::runtime::Builder;
 use tokio::time::timeout;
@@ -135,7 +135,7 @@ impl Row {
 
     fn run(self) -> Result<Outcome, String> {
         let is_paused = self.program != Server;
-        let limit = if is_paused { Duration::from_secs(7200) } else { LIMIT };
+        let limit = if is_paused { Duration::from_secs(7200) } else { HANG_TIMEOUT };
         let runtime = Builder::new_current_thread().enable_all().start_paused(is_paused).build();
         let session = async {
             match self.program {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use stomp_proto::client::Event;
 use stomp_proto::{Client, ClientConfig};
-use stomp_test::peer::LIMIT;
+use stomp_test::HANG_TIMEOUT;
 
 use crate::broker::Broker;
 
@@ -19,12 +19,14 @@ pub(super) struct Connection {
     pub(super) client: Client<Duration>,
     socket: TcpStream,
     start: Instant,
+    stopped_at: Option<Duration>,
 }
 
 impl Connection {
     pub(super) fn open(broker: &Broker, config: ClientConfig) -> Self {
         let client = Client::new(config, Duration::ZERO).unwrap();
-        let mut connection = Self { client, socket: broker.socket(), start: Instant::now() };
+        let mut connection =
+            Self { client, socket: broker.socket(), start: Instant::now(), stopped_at: None };
         connection.wait_for_connected();
         connection
     }
@@ -43,14 +45,19 @@ impl Connection {
     }
 
     pub(super) fn now(&self) -> Duration {
-        self.start.elapsed()
+        self.stopped_at.unwrap_or_else(|| self.start.elapsed())
+    }
+
+    /// Stops the client's clock, so that none of its timeouts expires from now on.
+    pub(super) fn stop_clock(&mut self) {
+        self.stopped_at = Some(self.now());
     }
 
     /// Waits for an event. Each frame passes through `edit`, whose `None` cuts the connection.
     pub(super) fn next_event(&mut self, mut edit: impl FnMut(String) -> Option<String>) -> Event {
         let start = Instant::now();
         loop {
-            assert!(start.elapsed() < LIMIT, "the client waits for ever");
+            assert!(start.elapsed() < HANG_TIMEOUT, "the client waits for ever");
             while let Some(frame) = self.client.outbox().next_frame() {
                 let Some(frame) = edit(String::from_utf8(frame.bytes.into()).unwrap()) else {
                     self.cut();
@@ -82,7 +89,7 @@ impl Connection {
     fn cut(&mut self) {
         self.client.handle_lost();
         _ = self.socket.shutdown(Shutdown::Write);
-        _ = self.socket.set_read_timeout(Some(LIMIT));
+        _ = self.socket.set_read_timeout(Some(HANG_TIMEOUT));
         _ = io::copy(&mut self.socket, &mut io::sink());
     }
 }

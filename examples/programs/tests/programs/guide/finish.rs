@@ -58,12 +58,17 @@ async fn session_ends_after_an_abort(broker: &Broker) {
             sender.connection.client.forget_receipt(aborted);
         }
         let is_rabbitmq = matches!(broker.kind, Kind::RabbitMq | Kind::Quorum);
+        // Only the receipt that never comes may be overdue, however slow the broker is.
+        if !is_rabbitmq {
+            sender.connection.stop_clock();
+        }
         if !is_removed {
             let event = sender.connection.next_event(Some);
             sender.receipts.handle(&event);
             assert_eq!(event == Event::ReceiptOverdue(aborted), is_rabbitmq, "{event:?}");
         }
 
+        sender.connection.stop_clock();
         sender.send_all(None);
         let expected = if is_rabbitmq && !is_removed {
             (CloseReason::Unconfirmed, [aborted].into())

@@ -24,8 +24,9 @@ async fn repeated_runs_answer_or_keep_each_order(broker: &Broker) {
         assert!(most_held <= PREFETCH, "run {run} held {most_held} orders");
     }
     let answered = broker.drain(&answers).await.len();
-    let kept = broker.drain(&orders).await.len();
+    let sent = BACKLOG + RUNS * ORDERS_PER_RUN;
+    let kept = broker.drain_until(&orders, |kept| answered + kept.len() >= sent).await.len();
     println!("{:?}: {answered} orders answered, {kept} kept", broker.kind);
     assert!(answered >= RUNS);
-    assert_eq!(answered + kept, BACKLOG + RUNS * ORDERS_PER_RUN);
+    assert_eq!(answered + kept, sent);
 }
