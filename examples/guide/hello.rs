@@ -12,7 +12,9 @@ fn main() -> Result<(), RequestError> {
     while let Some(event) = client.poll_event(Instant::now()) {
         if let Event::Connected(connected) = event {
             println!("connected with STOMP {}", connected.version());
-            client.send(&SendRequest::new("/queue/a").body("hello"))?;
+            // Without a receipt, a broker's refusal can go unnoticed.
+            let receipt = client.next_receipt();
+            client.send(&SendRequest::new("/queue/a").body("hello").receipt(receipt))?;
         }
     }
     // These bytes would go to the network.

@@ -35,7 +35,7 @@ impl Publisher {
         Ok(Self { driver })
     }
 
-    /// Sends a persistent message, and waits until the broker has accepted it.
+    /// Sends a message, and waits until the broker has accepted it.
     pub fn publish(&mut self, destination: &str, body: &[u8]) -> io::Result<()> {
         // Messages that timed out may have filled the outbox, so let the driver write first.
         while let Ok(event) = self.driver.next_event_timeout(Duration::ZERO) {
@@ -43,9 +43,8 @@ impl Publisher {
         }
         let client = self.driver.session();
         let receipt = client.next_receipt();
-        // The client adds this header only for a broker that gives its name.
-        let request = SendRequest::new(destination).header("persistent", "true").receipt(receipt);
-        client.send(&request.body(body.to_vec())).map_err(error)?;
+        let request = SendRequest::new(destination).body(body.to_vec()).receipt(receipt);
+        client.send(&request).map_err(error)?;
         loop {
             match check(self.driver.next_event())? {
                 Event::Receipt(id) if id == receipt => return Ok(()),

@@ -50,9 +50,7 @@ fn send_words(
     // Rule 1: ask for a receipt on each SEND and on COMMIT, and commit without waiting for them.
     for word in String::from_utf8_lossy(job.body()).split_whitespace() {
         let receipt = client.next_receipt();
-        // The client adds this header only for a broker that gives its name.
-        let request = SendRequest::new("/queue/words").header("persistent", "true");
-        let request = request.body(word.to_owned());
+        let request = SendRequest::new("/queue/words").body(word.to_owned());
         let queued = client.send(&request.transaction(&transaction).receipt(receipt));
         if let Err(error) = queued {
             // The outbox is full, for example. Rule 4: after ABORT, forget the receipts.

@@ -14,6 +14,7 @@ from typing import Any
 from harness.contract import SUITE, TIMEOUT, stomp_url
 from harness.ports import Ports
 from harness.process import ProcessError, running
+from harness.service import service_across_restart
 from harness.shortest import orders_across_restart
 from peers.rabbitmq import rabbitmq
 
@@ -53,8 +54,9 @@ def check_restarts(folder: Path, urls: dict[str, str], servers: dict[str, Restar
     }
     for name, server in servers.items():
         routes = {title: urls[variable] for title, variable in variables[name].items()}
-        with orders_across_restart(name, urllib.parse.urlsplit(routes[name]).port):
-            summary = _run_with_kills("restarts::", folder / f"restarts-{name}.log", server, routes)
+        port = urllib.parse.urlsplit(routes[name]).port
+        with orders_across_restart(name, port), service_across_restart(name, port) as start_service:
+            summary = _run_with_kills("restarts::", folder / f"restarts-{name}.log", server, routes, start_service)
         print(f"ok    restart  {name}  {summary}", flush=True)
 
 
@@ -66,7 +68,9 @@ def check_crashes(folder: Path, ports: Ports) -> None:
     print(f"ok    crashes  RabbitMQ  {summary}", flush=True)
 
 
-def _run_with_kills(test: str, log: Path, server: Restartable, routes: dict[str, str]) -> str:
+def _run_with_kills(
+    test: str, log: Path, server: Restartable, routes: dict[str, str], before_kill: Callable[[], None] = lambda: None
+) -> str:
     """Runs a test, and restarts its server whenever the test asks. Returns the test's summary.
 
     `routes` has the URLs that lead to the server, by the title of what the client connects to.
@@ -76,6 +80,7 @@ def _run_with_kills(test: str, log: Path, server: Restartable, routes: dict[str,
         kills, deadline = 0, time.monotonic() + TIMEOUT
         while "test result:" not in (output := log.read_text()) and time.monotonic() < deadline:
             if output.count(KILL_REQUEST) > kills:
+                before_kill()
                 server.restart()
                 kills, deadline = kills + 1, time.monotonic() + TIMEOUT
             time.sleep(0.05)

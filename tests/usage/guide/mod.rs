@@ -6,5 +6,3 @@ mod late_ack;
 mod sensor;
 mod short_server;
 mod transaction;
-#[expect(unused_imports, reason = "only the guide's `main` uses `Io` and `ClientConfig`")]
-mod worker;

@@ -1,6 +1,6 @@
 //! Fills and counts the queues of a real broker.
 
-use std::io::{self, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -54,29 +54,9 @@ impl Broker {
     }
 
     /// Returns the address of a proxy for one connection, which replaces a program's own queue.
-    pub(crate) fn rename_queue(&self, own: &'static str, queue: &str) -> String {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let broker = self.socket();
-        let queue = queue.to_owned();
-        thread::spawn(move || {
-            let (program, _) = listener.accept().unwrap();
-            thread::scope(|scope| {
-                scope.spawn(|| {
-                    let _ = io::copy(&mut &broker, &mut &program);
-                    let _ = program.shutdown(Shutdown::Write);
-                });
-                while let Ok(frame) = read_frame(&mut &program) {
-                    let frame = frame.replace(
-                        &format!("destination:{own}\n"),
-                        &format!("destination:{queue}\n"),
-                    );
-                    (&broker).write_all((frame + "\0").as_bytes()).unwrap();
-                }
-                let _ = broker.shutdown(Shutdown::Write);
-            });
-        });
-        address
+    pub(crate) fn rename_queue(&self, own: &str, queue: &str) -> String {
+        let edits = vec![(format!("destination:{own}\n"), format!("destination:{queue}\n"))];
+        editing_proxy(self.socket(), edits)
     }
 
     pub(crate) fn socket(&self) -> TcpStream {
@@ -152,6 +132,43 @@ impl Broker {
         assert!(has_marker, "the marker did not arrive");
         bodies
     }
+}
+
+/// Returns the address of a proxy for one connection to `broker`. In the program's frames, it
+/// replaces the first text of each pair with the second.
+pub(crate) fn editing_proxy(broker: TcpStream, edits: Vec<(String, String)>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    thread::spawn(move || {
+        let (program, _) = listener.accept().unwrap();
+        program.set_nodelay(true).unwrap();
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                let _ = io::copy(&mut &broker, &mut &program);
+                let _ = program.shutdown(Shutdown::Write);
+            });
+            let mut frames = BufReader::new(&program);
+            // Heart-beats are passed on too, or the broker would end an idle session.
+            let mut writer = BufWriter::new(&broker);
+            while let Ok([first, ..]) = frames.fill_buf() {
+                if *first == b'\n' {
+                    frames.consume(1);
+                    writer.write_all(b"\n").unwrap();
+                } else if let Ok(mut frame) = read_frame(&mut frames) {
+                    for (from, to) in &edits {
+                        frame = frame.replace(from, to);
+                    }
+                    write!(writer, "{frame}\0").unwrap();
+                }
+                // A burst of frames stays one write.
+                if frames.buffer().is_empty() && writer.flush().is_err() {
+                    break;
+                }
+            }
+            let _ = broker.shutdown(Shutdown::Write);
+        });
+    });
+    address
 }
 
 /// Starts stomp-broker in this process, and returns its URL.

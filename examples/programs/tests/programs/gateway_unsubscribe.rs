@@ -10,8 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::endings::peers::{Connection, Output};
 use crate::gateway::{header, spawn};
-use crate::launch;
-use crate::quorum::worker;
+use crate::{launch, service};
 
 pub(crate) type Peer = Connection<WriteHalf<DuplexStream>>;
 
@@ -22,14 +21,14 @@ const SEND: &str = "SEND\ndestination:/q\nreceipt:sent\n\n\0";
 const PAUSE: Duration = Duration::from_millis(500);
 
 #[test]
-fn guide_worker_ends_with_a_confirmed_disconnect() {
+fn guide_service_ends_with_a_confirmed_disconnect() {
     let (listener, broker_address) = launch::listen();
     let (_gateway, address) = launch::gateway(&broker_address);
     let socket = launch::connect(&address);
-    let worker = std::thread::spawn(|| worker::run(socket, "/orders", "/answers", 10));
+    let service = std::thread::spawn(|| service::run(socket, "/orders", "/results", 10, 1));
 
     let mut broker = launch::accept(&listener);
-    for command in ["CONNECT", "SUBSCRIBE", "SEND", "ACK", "UNSUBSCRIBE", "DISCONNECT"] {
+    for command in ["CONNECT", "SUBSCRIBE", "SEND", "SEND", "ACK", "UNSUBSCRIBE", "DISCONNECT"] {
         let frame = read_frame(&mut broker).unwrap();
         assert_eq!(frame.lines().next(), Some(command));
         let reply = match command {
@@ -40,7 +39,7 @@ fn guide_worker_ends_with_a_confirmed_disconnect() {
         };
         broker.write_all(reply.as_bytes()).unwrap();
     }
-    worker.join().unwrap();
+    service.join().unwrap();
 }
 
 #[tokio::test(start_paused = true)]

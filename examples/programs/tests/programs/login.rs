@@ -20,6 +20,7 @@ fn every_tcp_client_reports_a_refused_login() {
         env!("CARGO_BIN_EXE_consumer"),
         env!("CARGO_BIN_EXE_embassy"),
         env!("CARGO_BIN_EXE_publisher"),
+        env!("CARGO_BIN_EXE_service"),
         env!("CARGO_BIN_EXE_smol"),
         env!("CARGO_BIN_EXE_tasks"),
         env!("CARGO_BIN_EXE_threads"),

@@ -25,6 +25,7 @@ mod rabbitmq;
 // It counts file descriptors and threads in /proc.
 #[cfg(target_os = "linux")]
 mod server;
+mod service;
 mod tasks;
 mod threads;
 mod tls;

@@ -3,4 +3,3 @@
 mod connection;
 mod finish;
 mod transaction;
-mod worker;
