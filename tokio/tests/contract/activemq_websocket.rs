@@ -1,9 +1,9 @@
 //! Bodies that are not UTF-8 on ActiveMQ's WebSocket, and TCP as the remedy.
 
 use stomp_tokio::AckMode::ClientIndividual;
-use stomp_tokio::{Client, Config, SendError, Undeliverable};
+use stomp_tokio::{Client, SendError, Undeliverable};
 
-use crate::fixture::{Fixture, Verdict, ensure};
+use crate::fixture::{Fixture, Verdict, config_for, ensure};
 use crate::runner::{Support, run, run_only};
 use crate::server::Server::{self, ActiveMq};
 use crate::server::Transport;
@@ -27,7 +27,7 @@ async fn tcp_client(f: &Fixture) -> Client {
         Ok(url) if f.transport == Transport::WebSocket => url,
         _ => ActiveMq.url().unwrap(),
     };
-    Config::new(url.parse().unwrap()).connect().await.unwrap()
+    config_for(&url).connect().await.unwrap()
 }
 
 async fn ensure_first_body(f: &Fixture, reader: &Client, body: &[u8]) -> Verdict {

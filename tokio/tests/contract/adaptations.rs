@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use crate::artemis;
 use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message, fill};
 use crate::network::Condition;
+use crate::runner::run_only;
 use crate::server::Server;
 
 pub(crate) async fn binary_body_needs_no_type(f: &Fixture) -> Verdict {
@@ -65,7 +66,7 @@ pub(crate) async fn prefetch_of_one_is_exact(f: &Fixture) -> Verdict {
 }
 
 /// ActiveMQ sends its first heart-beat after two whole intervals.
-pub(crate) async fn late_heart_beat_keeps_session(f: &Fixture) -> Verdict {
+pub(crate) async fn timed_late_heart_beat_keeps_session(f: &Fixture) -> Verdict {
     let heart_beat = HeartBeat::every(Duration::from_secs(5));
     let client = f.config().heart_beat(heart_beat).connect().await.unwrap();
     sleep(Duration::from_millis(9500)).await;
@@ -74,6 +75,20 @@ pub(crate) async fn late_heart_beat_keeps_session(f: &Fixture) -> Verdict {
     f.network.set(Condition::Up);
     client.disconnect().await;
     f.ensure_clean_end(&client)
+}
+
+/// The test broker's heart-beats are punctual, so the network holds them back as ActiveMQ would.
+#[test]
+fn session_survives_two_silent_intervals() {
+    run_only(&[Server::Testing], async |f| {
+        let heart_beat = HeartBeat::every(Duration::from_secs(5));
+        let client = f.config().heart_beat(heart_beat).connect().await.unwrap();
+        f.network.set(Condition::RepliesStall);
+        sleep(Duration::from_secs(11)).await;
+        f.network.set(Condition::Up);
+        client.disconnect().await;
+        f.ensure_clean_end(&client)
+    });
 }
 
 pub(crate) async fn refused_result_keeps_job(f: &Fixture) -> Verdict {

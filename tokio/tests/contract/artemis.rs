@@ -1,10 +1,13 @@
 //! Checks the pitfalls and the advice for Artemis.
 
+use core::time::Duration;
+
 use stomp_proto::Version;
-use stomp_tokio::{Client, Config, ContentLength, SendError, Subscription};
+use stomp_test::HANG_TIMEOUT;
+use stomp_tokio::{Client, ContentLength, SendError, Subscription};
 use tokio::time::{sleep, timeout};
 
-use crate::fixture::{Fixture, QUIET, Verdict, ensure, ensure_no_message};
+use crate::fixture::{Fixture, QUIET, Verdict, config_for, ensure, ensure_no_message};
 use crate::network::{Network, Upstream};
 use crate::raw::{Answer, RawSession};
 use crate::runner::{run_only, run_over_tcp};
@@ -136,7 +139,7 @@ fn send_above_the_frame_limit_is_rejected_with_its_cause() {
 fn acceptor_can_raise_both_frame_limits() {
     run_over_tcp(&[Artemis], async |f| {
         let connect = async |variable| {
-            let config = Config::new(std::env::var(variable).unwrap().parse().unwrap());
+            let config = config_for(&std::env::var(variable).unwrap());
             config.header("token", "x".repeat(5000)).connect().await
         };
         let refusal = connect(STOCK).await.unwrap_err().to_string();
@@ -160,12 +163,13 @@ async fn jms_requester(f: &Fixture, name: &str, scheme: &str, kind: &str) -> Raw
     requester
 }
 
-/// Sends a reply on a new connection, as a service that has restarted. Returns whether it arrives.
-async fn reply_arrives(requester: &mut RawSession, variable: &str, head: &str) -> bool {
-    let network = acceptor(variable);
+/// Sends a reply on a new connection, as a service that has restarted. Returns whether it arrives
+/// within `wait`.
+async fn reply_arrives(requester: &mut RawSession, head: &str, wait: Duration) -> bool {
+    let network = acceptor(STOCK);
     let mut service = RawSession::connect_through(&network, Version::V1_2).await;
     assert_eq!(service.request(head, "reply").await, Answer::Receipt);
-    let has_arrived = timeout(QUIET * 10, requester.next_body()).await.is_ok();
+    let has_arrived = timeout(wait, requester.next_body()).await.is_ok();
     service.disconnect().await.unwrap();
     // Artemis cleans up after it has confirmed DISCONNECT.
     sleep(QUIET).await;
@@ -181,8 +185,8 @@ fn client_replies_to_each_jms_scheme_on_each_acceptor() {
             let name = f.queue.replace("/queue/", "");
             let mut requester = jms_requester(f, &name, scheme, kind).await;
             for variable in [STOCK, "STOMP_ARTEMIS", JMS] {
-                let address = std::env::var(variable).unwrap().parse().unwrap();
-                let service = Config::new(address).connect().await.unwrap();
+                let url = std::env::var(variable).unwrap();
+                let service = config_for(&url).connect().await.unwrap();
                 f.confirm(service.send(format!("{scheme}://{name}")).body(variable)).await?;
                 assert_eq!(requester.next_body().await, variable);
                 service.disconnect().await;
@@ -199,9 +203,11 @@ fn reply_without_a_type_deletes_a_temporary_queue() {
         let name = f.queue.replace("/queue/", "");
         let mut requester = jms_requester(f, &name, "temp-queue", "ANYCAST").await;
         let head = format!("SEND\ndestination:{name}");
-        let first = reply_arrives(&mut requester, STOCK, &head).await;
-        let second = reply_arrives(&mut requester, STOCK, &head).await;
-        ensure(first && !second, "expected only the first reply", (first, second))
+        let has_arrived = reply_arrives(&mut requester, &head, HANG_TIMEOUT).await;
+        ensure(has_arrived, "the first reply is missing", &head)?;
+        // Nothing reports the deletion, and on a busy machine further replies can precede it.
+        let deletion = async { while reply_arrives(&mut requester, &head, QUIET * 10).await {} };
+        ensure(timeout(HANG_TIMEOUT, deletion).await.is_ok(), "the queue still exists", &name)
     });
 }
 

@@ -1,7 +1,6 @@
 //! The advice on `Subscribe::prefetch` for Artemis, which counts bytes instead of messages.
 
-use core::time::Duration;
-
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{Client, Error};
 use tokio::sync::{Barrier, watch};
 use tokio::time::timeout;
@@ -34,7 +33,7 @@ async fn work(f: &Fixture, kib: u16, prefetch: Option<u16>, together: u16) -> Ve
         Ok::<_, Error>(())
     });
     warnings();
-    let result = timeout(Duration::from_secs(30), work).await;
+    let result = timeout(HANG_TIMEOUT, work).await;
     let what = format!("{together} jobs of {kib} KiB did not run at once with {prefetch:?}");
     ensure(matches!(result, Ok(Ok(()))), &what, result)?;
     let value = |text: &String| text.split_once("`prefetch(")?.1.split_once(')')?.0.parse().ok();

@@ -17,8 +17,8 @@ use tokio::time::sleep;
 
 use crate::fixture::{Audit, Fixture, Verdict, ensure, ensure_one_session, fill, number};
 use crate::reconnecting::queue_of_type;
-use crate::runner::run_over_tcp;
-use crate::server::Server::{RabbitMq, Spring, StompBroker};
+use crate::runner::{run_only, run_over_tcp};
+use crate::server::Server::{RabbitMq, Spring, StompBroker, Testing};
 
 const JOBS: u32 = 8;
 /// Longer than a connection for dead letters stays open.
@@ -327,8 +327,9 @@ pub(crate) async fn dead_letters_reach_a_queue_with_arguments(f: &Fixture) -> Ve
     Ok(())
 }
 
-/// The guide's "Sending dead letters back".
-pub(crate) async fn dead_letters_can_be_sent_back(f: &Fixture) -> Verdict {
+/// The guide's "Sending dead letters back". The program ends when no letter has arrived for 2 s,
+/// so this check and the next one need a server that is quicker than that.
+pub(crate) async fn timed_dead_letters_can_be_sent_back(f: &Fixture) -> Verdict {
     let queue = queue_of_type(f, &f.queue, "quorum").await;
     let failed = queue_of_type(f, &f.results, "quorum").await;
     let run = Run::with_queues(f, &queue, &failed).await;
@@ -344,12 +345,18 @@ pub(crate) async fn dead_letters_can_be_sent_back(f: &Fixture) -> Verdict {
 }
 
 /// A topic without subscribers would confirm the job and discard it.
-pub(crate) async fn dead_letter_of_a_topic_is_not_sent_back(f: &Fixture) -> Verdict {
+pub(crate) async fn timed_dead_letter_of_a_topic_is_not_sent_back(f: &Fixture) -> Verdict {
     let client = f.client().await;
     f.confirm(client.send(&f.queue).header("error-source", "/topic/nobody").body("0")).await?;
     let result = replay::replay(&client, &f.queue).await;
     ensure(result.is_err(), "the letter was sent back", result)?;
     f.disconnect_and_expect(&client, [0]).await
+}
+
+#[test]
+fn replay_program_works_on_the_paused_clock() {
+    run_only(&[Testing], timed_dead_letters_can_be_sent_back);
+    run_only(&[Testing], timed_dead_letter_of_a_topic_is_not_sent_back);
 }
 
 #[test]

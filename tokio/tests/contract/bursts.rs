@@ -2,9 +2,10 @@
 //!
 //! The fault itself is a race in RabbitMQ, so no test expects it.
 
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::Config;
 
-use crate::fixture::{all_confirmed, ensure_one_session, start_sending};
+use crate::fixture::{all_confirmed, ensure_one_session, start_sending, with_long_timeouts};
 use crate::reconnecting::queue_of_type;
 use crate::runner::run_over_websocket;
 use crate::server::Server::RabbitMq;
@@ -19,8 +20,8 @@ fn bursts_without_outgoing_heart_beats_are_stored_once() {
     for kind in ["classic", "quorum"] {
         run_over_websocket(RabbitMq, async |f| {
             let queue = queue_of_type(f, &format!("{}-{kind}", f.queue), kind).await;
-            let config = Config::recommended(url.parse().unwrap());
-            let client = config.connect().await.unwrap();
+            let config = with_long_timeouts(Config::recommended(url.parse().unwrap()));
+            let client = config.receipt_timeout(HANG_TIMEOUT).connect().await.unwrap();
 
             let transaction = client.begin().await.unwrap();
             for number in 0..TRANSACTION {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{Address, Client, Config};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -30,8 +31,8 @@ const BACKLOG: usize = 200;
 const CONCURRENCY: usize = 4;
 /// Work has resumed when this many jobs that were sent after a fault have their results.
 const PROGRESS: usize = 100;
-/// The limit for each step. It only detects a hang, so it is generous.
-const STEP_TIMEOUT: Duration = Duration::from_secs(300);
+/// A step can wait this long for the timeouts after which clients and nodes give up on a frozen node.
+const FAILOVER: Duration = Duration::from_secs(180);
 /// No fault hits this node. The results are counted there.
 const HEALTHY_NODE: usize = 2;
 
@@ -264,7 +265,7 @@ async fn wait_for(
 ) {
     let mut changes = tally.subscribe();
     let change = changes.wait_for(|tally| is_done(tally) || tally.exit.is_some());
-    let is_in_time = timeout(STEP_TIMEOUT, change).await.is_ok();
+    let is_in_time = timeout(FAILOVER + HANG_TIMEOUT, change).await.is_ok();
     let Tally { confirmed, waiting, exit, .. } = &*tally.borrow();
     assert_eq!(*exit, None, "{case}: while waiting for {what}");
     assert!(
@@ -342,6 +343,6 @@ async fn count_results(observer: Client, tally: watch::Sender<Tally>) {
 async fn reply_queue(requester: &Client, observer: &Client) -> String {
     requester.send("/queue/requests").header("reply-to", "/temp-queue/replies").await.unwrap();
     let mut requests = observer.subscribe("/queue/requests").ack_on_take().await.unwrap();
-    let request = timeout(STEP_TIMEOUT, requests.recv()).await.unwrap().unwrap();
+    let request = timeout(HANG_TIMEOUT, requests.recv()).await.unwrap().unwrap();
     request.header("reply-to").unwrap().into_owned()
 }

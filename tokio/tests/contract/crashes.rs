@@ -7,10 +7,10 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use futures_util::StreamExt;
-use stomp_tokio::{AckMode, Backoff, Client, Config, Error, Message};
+use stomp_tokio::{AckMode, Backoff, Client, Error, Message};
 use tokio::time::timeout;
 
-use crate::fixture::{fill, number};
+use crate::fixture::{config_for, fill, number};
 use crate::server::Server;
 
 const JOBS: u32 = 100_000;
@@ -32,7 +32,7 @@ pub(crate) fn routes() -> Vec<(Server, String)> {
 async fn committed_results_survive_crashes() {
     let (_, url) = &routes()[0];
     let backoff = Backoff { longest: Duration::from_secs(1), ..Backoff::default() };
-    let client = Config::new(url.parse().unwrap()).backoff(backoff).connect().await.unwrap();
+    let client = config_for(url).backoff(backoff).connect().await.unwrap();
     fill(&client, "/queue/jobs", 0..JOBS).await;
 
     let jobs = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);

@@ -7,7 +7,7 @@ use stomp_tokio::{Client, EndReason, Error, Message, Subscription, Version};
 use tokio::time::Instant;
 
 use crate::fixture::{
-    Fixture, Verdict, ensure, ensure_no_message, ensure_one_session, fill, number,
+    Fixture, Verdict, config_for, ensure, ensure_no_message, ensure_one_session, fill, number,
 };
 use crate::reconnecting::queue_of_type;
 use crate::runner::run_only;
@@ -143,8 +143,9 @@ fn unidentified_server_on_1_0_gives_one_job_at_a_time() {
     });
 }
 
-/// Nagle's algorithm would delay each job by 40 ms.
-pub(crate) async fn next_job_arrives_without_a_pause(f: &Fixture) -> Verdict {
+/// Nagle's algorithm would delay each job by 40 ms. That is a timer of the kernel, which no paused
+/// clock controls.
+pub(crate) async fn timed_next_job_arrives_without_a_pause(f: &Fixture) -> Verdict {
     let client = f.direct_client().await;
     fill(&client, &f.queue, 0..100).await;
     let mut jobs = client.subscribe(&f.queue).await.unwrap();
@@ -228,7 +229,7 @@ fn durable_backlog_needs_the_same_client_id() {
 fn url_without_a_path_connects() {
     run_only(&[RabbitMq, ActiveMq, Artemis], async |f| {
         let url = f.server.url().unwrap();
-        let client = Client::connect(url.trim_end_matches("/%2F")).await;
+        let client = config_for(url.trim_end_matches("/%2F")).connect().await;
         ensure(client.is_ok(), "the server refused the connection", client)
     });
 }

@@ -4,15 +4,14 @@
 //! Debian's package permits it, so the server needs the settings of
 //! `tests/interop/peers/rabbitmq.py`.
 
-use core::time::Duration;
-
 use futures_util::future::join;
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::AckMode::ClientIndividual;
-use stomp_tokio::{Client, Config, Error, Subscribe, Subscription};
+use stomp_tokio::{Client, Error, Subscribe, Subscription};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, Verdict, ensure, ensure_one_session, fill, number};
+use crate::fixture::{Fixture, Verdict, config_for, ensure, ensure_one_session, fill, number};
 use crate::network::Upstream;
 use crate::runner::run_only;
 use crate::server::Server::{RabbitMq, StompBroker};
@@ -28,7 +27,7 @@ async fn denies_transient_queues(f: &Fixture) -> bool {
         return false;
     }
     let url = RabbitMq.url().expect("STOMP_RABBITMQ must name the gateway's RabbitMQ");
-    rabbitmq_version(&Config::new(url.parse().unwrap())).await >= (4, 3)
+    rabbitmq_version(&config_for(&url)).await >= (4, 3)
 }
 
 fn topic(f: &Fixture) -> String {
@@ -125,7 +124,7 @@ async fn control_member(function: &str, queue: &str) {
 #[ignore = "needs STOMP_RABBITMQ_WS and STOMP_RABBITMQCTL"]
 async fn subscribe_waits_while_the_only_member_of_a_quorum_queue_is_down() {
     let url = std::env::var("STOMP_RABBITMQ_WS").unwrap();
-    let client = Config::new(url.parse().unwrap()).connect().await.unwrap();
+    let client = config_for(&url).connect().await.unwrap();
     let queue = format!("contract-{:x}", fastrand::u64(..));
     let destination = format!("/queue/{queue}");
     client.send(&destination).header("x-queue-type", "quorum").body("job").await.unwrap();
@@ -139,10 +138,10 @@ async fn subscribe_waits_while_the_only_member_of_a_quorum_queue_is_down() {
     // A denied `subscribe` fails after three sessions.
     let mut state = client.watch();
     let retries = state.wait_for(|state| state.sessions > 4);
-    timeout(Duration::from_secs(60), retries).await.unwrap().unwrap();
+    timeout(HANG_TIMEOUT, retries).await.unwrap().unwrap();
     // No deadline includes this, because rabbitmqctl can take minutes to start on a busy machine.
     control_member("restart_server", &queue).await;
-    let job = timeout(Duration::from_secs(60), first_job).await.unwrap().unwrap();
+    let job = timeout(HANG_TIMEOUT, first_job).await.unwrap().unwrap();
     assert_eq!(job.body(), "job");
 }
 

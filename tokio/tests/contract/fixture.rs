@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use futures_util::future::join_all;
 use stomp_proto::{Limits, Version};
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{AckMode, Client, Config, Message, Profile, Receipt, Send, State, Subscription};
 use tokio::time::timeout;
 
@@ -14,8 +15,9 @@ use crate::server::{Endpoint, Server, Transport};
 
 /// How long to watch for something that must not happen. A slow machine causes no false failure.
 pub(crate) const QUIET: Duration = Duration::from_millis(300);
-/// Longer than the defaults, for a JVM that has just started on a busy machine.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
+/// A busy machine can exceed the default timeouts of CONNECT and DISCONNECT.
+pub(crate) const LIMITS: Limits =
+    Limits { connect_timeout: HANG_TIMEOUT, disconnect_timeout: HANG_TIMEOUT, ..Limits::CLIENT };
 /// The body of the message that marks the end of a queue.
 const MARKER: &str = "marker";
 
@@ -24,6 +26,15 @@ pub(crate) type Verdict<T = ()> = Result<T, String>;
 
 pub(crate) fn ensure(holds: bool, what: &str, evidence: impl Debug) -> Verdict {
     if holds { Ok(()) } else { Err(format!("{what}: {:.400}", format!("{evidence:?}"))) }
+}
+
+pub(crate) fn with_long_timeouts(config: Config) -> Config {
+    config.connect_timeout(HANG_TIMEOUT).limits(LIMITS)
+}
+
+/// Returns a configuration that has none of a fixture's settings except its timeouts.
+pub(crate) fn config_for(url: &str) -> Config {
+    with_long_timeouts(Config::new(url.parse().unwrap()))
 }
 
 pub(crate) struct Fixture {
@@ -46,8 +57,6 @@ impl Fixture {
         let is_quick = stomp_test::quick_or_full(!matches!(endpoint, Endpoint::Url(_)), false);
         let transport = endpoint.transport();
         let (config, upstream) = endpoint.start().await;
-        let limits = Limits { disconnect_timeout: HANDSHAKE_TIMEOUT, ..Limits::CLIENT };
-        let config = config.connect_timeout(HANDSHAKE_TIMEOUT).limits(limits);
         let [queue, results] = [(); 2].map(|()| format!("/queue/contract-{:x}", fastrand::u64(..)));
         let network = Network::new(upstream.clone());
         Self {
@@ -57,7 +66,7 @@ impl Fixture {
             network,
             queue,
             results,
-            direct_config: server.configure(config),
+            direct_config: server.configure(with_long_timeouts(config)),
             timeout,
             is_quick,
         }
@@ -71,6 +80,11 @@ impl Fixture {
     /// Shortens a wait in a quick run, unless the clock is paused and waiting is free.
     pub(crate) fn shorten(&self, wait: Duration) -> Duration {
         if self.is_quick && self.server != Server::Testing { wait / 5 } else { wait }
+    }
+
+    /// Returns `limit` if the clock is paused. In real time, a busy machine could exceed it.
+    pub(crate) fn limit_if_paused(&self, limit: Duration) -> Duration {
+        if self.server == Server::Testing { limit } else { HANG_TIMEOUT }
     }
 
     /// Returns a configuration that connects through the proxy.
@@ -161,7 +175,7 @@ impl Fixture {
             client.send(queue).body(MARKER).await.unwrap();
             subscription.recv().await.unwrap();
         }
-        Audit { fixture: self, queue, client, subscription }
+        Audit { fixture: self, queue, client, subscription, timeout: self.timeout }
     }
 
     /// Disconnects the client, and checks that exactly these jobs are left in the queue.
@@ -207,6 +221,8 @@ pub(crate) struct Audit<'a> {
     queue: &'a str,
     client: Client,
     subscription: Option<Subscription>,
+    /// How long to wait for a message that is missing.
+    timeout: Duration,
 }
 
 impl Audit<'_> {
@@ -234,8 +250,7 @@ impl Audit<'_> {
             numbers.push(number(&message));
         }
         let quiet = self.fixture.shorten(QUIET);
-        let limit =
-            |numbers: &[u32]| if is_complete(numbers) { quiet } else { self.fixture.timeout };
+        let limit = |numbers: &[u32]| if is_complete(numbers) { quiet } else { self.timeout };
         while let Ok(message) = timeout(limit(&numbers), messages.recv()).await {
             numbers.push(number(&message.unwrap()));
         }
@@ -252,6 +267,12 @@ impl Audit<'_> {
         let what =
             format!("expected {} messages, the server holds {}", expected.len(), found.len());
         ensure(found == expected, &what, found)
+    }
+
+    /// Like [`holds`](Self::holds), for what must be true even on a server that breaks the guarantee.
+    pub(crate) async fn assert_holds(mut self, expected: impl IntoIterator<Item = u32>) {
+        self.timeout = HANG_TIMEOUT;
+        self.holds(expected).await.unwrap();
     }
 }
 

@@ -2,13 +2,15 @@
 
 use std::assert_matches;
 
-use stomp_tokio::{AckMode, Config, Resend, SendError};
+use stomp_tokio::{AckMode, Resend, SendError};
+
+use crate::fixture::config_for;
 
 #[tokio::test]
 #[ignore = "needs tests/interop/run, which fills the queue and then the disk"]
 async fn resending_does_not_use_up_the_deliveries_of_own_jobs() {
     let url = std::env::var("STOMP_FULL_ARTEMIS").unwrap();
-    let config = Config::new(url.parse().unwrap()).resend(Resend::AtLeastOnce);
+    let config = config_for(&url).resend(Resend::AtLeastOnce);
     let client = config.connect().await.unwrap();
     let subscribe = client.subscribe("/queue/jobs").ack_mode(AckMode::ClientIndividual);
     let mut jobs = subscribe.await.unwrap();
@@ -24,7 +26,7 @@ async fn resending_does_not_use_up_the_deliveries_of_own_jobs() {
 #[tokio::test]
 #[ignore = "needs tests/interop/run, which frees the disk while this test runs"]
 async fn worker_with_a_second_client_waits_for_free_space() {
-    let config = Config::new(std::env::var("STOMP_FULL_ARTEMIS").unwrap().parse().unwrap());
+    let config = config_for(&std::env::var("STOMP_FULL_ARTEMIS").unwrap());
     let client = config.clone().connect().await.unwrap();
     let producer = config.resend(Resend::AtLeastOnce).connect().await.unwrap();
     let worker = client.subscribe("/queue/jobs").worker().concurrency(8);

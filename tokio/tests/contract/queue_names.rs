@@ -1,8 +1,8 @@
 //! Which names the client takes for queues, and the prefetch that it then chooses.
 
 use core::ops::Range;
-use core::time::Duration;
 
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::AckMode::ClientIndividual;
 use stomp_tokio::{Client, Subscription};
 
@@ -128,7 +128,7 @@ fn durable_feed_delivers_64_messages_in_one_round_trip() {
 async fn runs_of_one_manual_ack_get_every_job_of_the_gateways_quorum_queue() {
     const RUNS: u32 = 30;
     let gateway = Endpoint::Url(StompBroker.url().unwrap());
-    let f = Fixture::new(StompBroker, gateway, Duration::from_secs(30)).await;
+    let f = Fixture::new(StompBroker, gateway, HANG_TIMEOUT).await;
     let sender = f.direct_client().await;
     for job in 0..RUNS {
         let send = sender.send(&f.queue).header("x-queue-type", "quorum");

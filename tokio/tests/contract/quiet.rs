@@ -6,14 +6,15 @@
 use core::error::Error;
 use core::time::Duration;
 
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{Config, HeartBeat};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::fixture::config_for;
 use crate::server::Server;
 
 /// Longer than two intervals of the slowest offer, and than six timeouts of the proxy.
 const IDLE: Duration = Duration::from_secs(330);
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The outgoing and incoming intervals, in seconds.
 const OFFERS: [(u32, u32); 9] =
     [(0, 0), (10, 10), (30, 30), (60, 60), (120, 120), (60, 0), (0, 60), (10, 60), (60, 10)];
@@ -30,10 +31,9 @@ async fn idle_sessions_stay_up() {
         let server = Server::with_title(title);
         for (outgoing, incoming) in OFFERS {
             let config = server
-                .configure(Config::new(url.parse().unwrap()))
+                .configure(config_for(url))
                 .heart_beat(HeartBeat { outgoing: outgoing * 1000, incoming: incoming * 1000 })
-                .connect_timeout(CALL_TIMEOUT)
-                .receipt_timeout(CALL_TIMEOUT);
+                .receipt_timeout(HANG_TIMEOUT);
             let topic = format!("/topic/quiet-{}", sessions.len());
             let name = format!("{title}, {transport}, {outgoing}/{incoming} s");
             sessions.push((name, tokio::spawn(idle_then_send(config, topic))));
@@ -66,7 +66,7 @@ async fn idle_then_send(config: Config, topic: String) -> Result<(), Box<dyn Err
     }
 
     client.send(&topic).body("still here").await?;
-    let message = timeout(CALL_TIMEOUT, messages.recv()).await??;
+    let message = timeout(HANG_TIMEOUT, messages.recv()).await??;
     assert_eq!(message.body(), "still here");
     if client.state().sessions != 1 {
         return Err("the message needed a new session".into());

@@ -7,6 +7,7 @@
 use core::time::Duration;
 
 use futures_util::future::try_join_all;
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{Backoff, Client};
 use tokio::sync::Barrier;
 
@@ -46,7 +47,7 @@ async fn restart_loses_nothing() {
 }
 
 async fn run(check: Check, server: Server, url: &str, ready: &Barrier) -> Verdict {
-    let mut f = Fixture::new(server, Endpoint::Url(url.to_owned()), Duration::from_secs(60)).await;
+    let mut f = Fixture::new(server, Endpoint::Url(url.to_owned()), HANG_TIMEOUT).await;
     let backoff = Backoff { longest: Duration::from_secs(1), ..Backoff::default() };
     f.direct_config = f.direct_config.backoff(backoff);
     match check {

@@ -8,8 +8,13 @@ use futures_util::future::LocalBoxFuture;
 use crate::fixture::{Fixture, Verdict};
 use crate::server::{Endpoint, Server, Transport};
 
-/// The time limit for a whole check. The longest one idles for 70 s.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(150);
+use stomp_test::HANG_TIMEOUT;
+
+/// The longest time for which a check idles on purpose.
+const LONGEST_IDLE: Duration = Duration::from_secs(70);
+/// How long to wait for a message that the server is known to lose. A passing check waits this
+/// long, and a message that is merely late gives the expected verdict too.
+const LOSS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a server gives a guarantee.
 #[derive(Clone, Copy, Debug)]
@@ -112,12 +117,12 @@ fn run_on_endpoints(support: &dyn Fn(Server, Transport) -> Support, check: &dyn 
 }
 
 fn run_on(server: Server, endpoint: Endpoint, support: Support, check: &dyn Check) -> Verdict {
-    // Do not wait long for messages that the server is known to lose.
-    let seconds = if matches!(support, Support::No | Support::Racy) { 5 } else { 30 };
+    let timeout =
+        if matches!(support, Support::No | Support::Racy) { LOSS_TIMEOUT } else { HANG_TIMEOUT };
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().start_paused(server == Server::Testing).build().unwrap().block_on(async {
-        let fixture = Fixture::new(server, endpoint, Duration::from_secs(seconds)).await;
-        tokio::time::timeout(CHECK_TIMEOUT, check.start(&fixture))
+        let fixture = Fixture::new(server, endpoint, timeout).await;
+        tokio::time::timeout(LONGEST_IDLE + HANG_TIMEOUT, check.start(&fixture))
             .await
             .expect("the check timed out")
     })

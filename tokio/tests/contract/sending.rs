@@ -3,11 +3,12 @@
 use core::future::IntoFuture;
 
 use futures_util::future::join_all;
-use stomp_tokio::{Config, ContentLength, Error, Profile, Resend, SendError};
+use stomp_tokio::{ContentLength, Error, Profile, Resend, SendError};
 use tokio::time::sleep;
 
 use crate::fixture::{
-    Fixture, QUIET, Verdict, all_confirmed, ensure, ensure_no_message, fill, padded, start_sending,
+    Fixture, QUIET, Verdict, all_confirmed, config_for, ensure, ensure_no_message, fill, padded,
+    start_sending,
 };
 use crate::network::{BUFFER_LEN, Condition};
 use crate::runner::run_only;
@@ -131,7 +132,7 @@ pub(crate) async fn expires_while_blocked(f: &Fixture) -> Verdict {
     let late = async {
         sleep(QUIET).await;
         let send = client.send(&f.queue).body("20").expires(QUIET).into_future();
-        let result = tokio::time::timeout(QUIET * 20, send).await;
+        let result = tokio::time::timeout(f.limit_if_paused(QUIET * 20), send).await;
         f.network.set(Condition::Up);
         result
     };
@@ -184,7 +185,7 @@ pub(crate) async fn disconnect_writes_queued_sends(f: &Fixture) -> Verdict {
 #[ignore = "needs STOMP_SPRING_RELAY"]
 fn relay_confirms_sends_with_only_the_profile() {
     run_only(&[Relay], async |f| {
-        let config = Config::new(Relay.url().unwrap().parse().unwrap()).profile(Profile::Spring);
+        let config = config_for(&Relay.url().unwrap()).profile(Profile::Spring);
         for number in 0..10 {
             let client = config.clone().connect().await.unwrap();
             f.confirm(client.send("/app/position").body("here")).await?;

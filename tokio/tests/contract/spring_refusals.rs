@@ -6,12 +6,13 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use futures_util::{SinkExt, StreamExt};
-use stomp_tokio::{Client, Config, EndReason, SendError, Subscription, SubscriptionStatus};
+use stomp_test::HANG_TIMEOUT;
+use stomp_tokio::{Client, EndReason, SendError, Subscription, SubscriptionStatus};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::client_async;
 
-use crate::fixture::{QUIET, ensure, fill};
+use crate::fixture::{QUIET, config_for, ensure, fill};
 use crate::reconnecting::{ensure_all_continue, subscribe_until_reconnect};
 use crate::runner::run_only;
 use crate::server::Server::{Relay, Spring};
@@ -36,7 +37,7 @@ fn refused_send_is_rejected_after_a_round_trip() {
 fn refused_calls_end_no_subscription() {
     for has_profile in [true, false] {
         run_only(&[Relay], async |f| {
-            let plain = Config::new(Relay.url().unwrap().parse().unwrap());
+            let plain = config_for(&Relay.url().unwrap());
             let config = if has_profile { f.direct_config.clone() } else { plain };
             let network = f.network.clone();
             let client = config.connector(move |_| network.clone().open()).connect().await.unwrap();
@@ -115,7 +116,7 @@ fn unanswered_subscription_blocks_no_turn() {
         let mut refused = subscribe_until_reconnect(f, &client).await;
         f.cut(&client).await;
 
-        let end = timeout(Duration::from_secs(40), refused.recv()).await;
+        let end = timeout(HANG_TIMEOUT, refused.recv()).await;
         ensure(end.is_ok(), "the refused subscription gets no turn", refused.status())?;
         let reason = refused.end_reason();
         ensure(matches!(reason, Some(EndReason::Rejected { .. })), "expected Rejected", reason)?;
@@ -146,8 +147,7 @@ fn quiet_subscription_delays_no_other_without_receipts() {
                 sleep(QUIET / 10).await;
             }
         };
-        let result =
-            timeout(Duration::from_secs(20), while_sending(&sender, &busy, restored)).await;
+        let result = timeout(HANG_TIMEOUT, while_sending(&sender, &busy, restored)).await;
         ensure(result.is_ok(), "the busy subscription is not restored", busy_subscription.status())
     });
 }
@@ -177,7 +177,7 @@ fn refused_login_reaches_a_controller_only_with_preserve_receive_order() {
     for (variable, is_reached) in [("STOMP_SPRING", false), ("STOMP_SPRING_UNSAFE_ORDER", true)] {
         run_only(&[Spring], async |f| {
             let url = std::env::var(variable).unwrap();
-            let config = Spring.configure(Config::new(url.parse().unwrap()));
+            let config = Spring.configure(config_for(&url));
             let reader = config.connect().await.unwrap();
             let mut greetings = reader.subscribe("/topic/greetings").await.unwrap();
             reader.send("/app/hello").body("reader").await.unwrap();
@@ -192,7 +192,7 @@ fn refused_login_reaches_a_controller_only_with_preserve_receive_order() {
                 return ensure(greeting.body() == "hello intruder", "wrong greeting", greeting);
             }
 
-            while let Some(Ok(_)) = timeout(QUIET * 100, socket.next()).await.unwrap() {}
+            while let Some(Ok(_)) = timeout(HANG_TIMEOUT, socket.next()).await.unwrap() {}
             reader.send("/app/hello").body("again").await.unwrap();
             let greeting = f.next(&mut greetings).await?;
             ensure(greeting.body() == "hello again", "the login check was bypassed", greeting)

@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::io;
 
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::AckMode::ClientIndividual;
 use stomp_tokio::{Client, Subscribe, Subscription};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
@@ -18,8 +19,8 @@ use crate::server::socket_address;
 /// 15 MB: far more than the sockets buffer, and less than half of the default `max_parked_len`.
 const COUNT: u32 = 300;
 const LEN: usize = 50_000;
-/// Half of the time for which Tomcat lets a write block its thread.
-const MAX_DELAY: Duration = Duration::from_secs(10);
+/// Less than the 20 s for which Tomcat lets a write block its thread.
+const MAX_DELAY: Duration = Duration::from_secs(15);
 
 /// Subscribes to `destination`, and waits for a message, which alone proves that Spring has the subscription.
 async fn listen(
@@ -35,13 +36,13 @@ async fn listen(
 }
 
 /// Sends `COUNT` messages to `destination`. A burst would disconnect even a reader that keeps up, so each
-/// one waits for a round trip of the same size through another destination.
-async fn publish(f: &Fixture, destination: &str) -> Verdict {
+/// one waits for a round trip of the same size through another destination, for at most `limit`.
+async fn publish(f: &Fixture, destination: &str, limit: Duration) -> Verdict {
     let sender = f.direct_client().await;
     let echo = format!("{destination}-echo");
     let mut echoes = listen(f, &sender, &echo, sender.subscribe(&echo)).await?;
     for index in 0..COUNT {
-        let round_trip = timeout(MAX_DELAY, async {
+        let round_trip = timeout(limit, async {
             sender.send(destination).body(padded(index, LEN)).await.unwrap();
             sender.send(&echo).body(padded(index, LEN)).await.unwrap();
             echoes.recv().await.unwrap().ack().await.unwrap();
@@ -61,7 +62,7 @@ fn client_buffers_the_backlog_of_a_reader_that_takes_nothing() {
     run_only(&[Spring], async |f| {
         let reader = f.direct_client().await;
         let mut backlog = listen(f, &reader, &f.queue, reader.subscribe(&f.queue)).await?;
-        publish(f, &f.queue).await?;
+        publish(f, &f.queue, HANG_TIMEOUT).await?;
         for index in 0..COUNT {
             let received = number(&f.finish(&mut backlog).await?);
             ensure(received == index, &format!("expected message {index}"), received)?;
@@ -77,7 +78,7 @@ fn small_capacity_loses_the_session_of_a_reader_that_takes_nothing() {
         let reader = f.direct_client().await;
         let subscribe = reader.subscribe(&f.queue).capacity(64);
         let mut backlog = listen(f, &reader, &f.queue, subscribe).await?;
-        publish(f, &f.queue).await?;
+        publish(f, &f.queue, HANG_TIMEOUT).await?;
         let read_all = async {
             for _ in 0..COUNT {
                 f.finish(&mut backlog).await?;
@@ -92,15 +93,15 @@ fn small_capacity_loses_the_session_of_a_reader_that_takes_nothing() {
 }
 
 #[test]
-#[ignore = "needs STOMP_SPRING and STOMP_SPRING_RELAY"]
-fn frozen_subscriber_delays_no_other_session() {
+#[ignore = "measures time, so it runs alone"]
+fn timed_frozen_subscriber_delays_no_other_session() {
     run_only(&[Spring, Relay], async |f| {
         // On a topic, RabbitMQ can close the sender's connection when Spring drops the subscriber.
         let frozen = f.client().await;
         let subscribe = frozen.subscribe(&f.queue).ack_on_take().prefetch(1_000);
         let _feed = listen(f, &frozen, &f.queue, subscribe).await?;
         f.network.set(Condition::RepliesStall);
-        publish(f, &f.queue).await?;
+        publish(f, &f.queue, MAX_DELAY).await?;
 
         // This shows that the messages did fill its connection.
         f.network.set(Condition::Up);
@@ -130,33 +131,41 @@ async fn slow_link() -> io::Result<DuplexStream> {
     Ok(client_end)
 }
 
+/// Works on a backlog over the slow link, and checks that the session survives only if the prefetch `fits`.
+async fn work_over_slow_link(f: &Fixture, prefetch: u16, fits: bool) -> Verdict {
+    let sender = f.direct_client().await;
+    for index in 0..COUNT {
+        sender.send(&f.queue).body(padded(index, LEN)).await.unwrap();
+    }
+    let config = f.direct_config.clone().connector(|_| slow_link());
+    let worker = config.connect().await.unwrap();
+    let work = async {
+        let subscribe = worker.subscribe(&f.queue).ack_mode(ClientIndividual);
+        let mut jobs = subscribe.prefetch(prefetch).await.unwrap();
+        for _ in 0..COUNT {
+            // A lost session is reported by the other branch.
+            let _ = f.next(&mut jobs).await?.ack().await;
+        }
+        Ok(())
+    };
+    let verdict = tokio::select! {
+        biased;
+        () = wait_for_failure(&worker) => return ensure(!fits, "the session ended", worker.state()),
+        verdict = work => verdict,
+    };
+    verdict.and(ensure(fits, "the session survived a prefetch of", prefetch))
+}
+
 #[test]
 #[ignore = "needs STOMP_SPRING_RELAY"]
-fn relayed_backlog_needs_a_prefetch_that_fits_into_springs_buffer() {
+fn relayed_backlog_arrives_if_its_prefetch_fits_into_springs_buffer() {
+    run_only(&[Relay], async |f| work_over_slow_link(f, 10, true).await);
+}
+
+/// The relay has to be faster than the link.
+#[test]
+#[ignore = "measures time, so it runs alone"]
+fn timed_relayed_backlog_ends_the_session_if_its_prefetch_exceeds_springs_buffer() {
     // Spring's buffer fills only behind that of its socket, which Linux can grow to 4 MiB.
-    for (prefetch, fits) in [(10, true), (200, false)] {
-        run_only(&[Relay], async |f| {
-            let sender = f.direct_client().await;
-            for index in 0..COUNT {
-                sender.send(&f.queue).body(padded(index, LEN)).await.unwrap();
-            }
-            let config = f.direct_config.clone().connector(|_| slow_link());
-            let worker = config.connect().await.unwrap();
-            let work = async {
-                let subscribe = worker.subscribe(&f.queue).ack_mode(ClientIndividual);
-                let mut jobs = subscribe.prefetch(prefetch).await.unwrap();
-                for _ in 0..COUNT {
-                    // A lost session is reported by the other branch.
-                    let _ = f.next(&mut jobs).await?.ack().await;
-                }
-                Ok(())
-            };
-            let verdict = tokio::select! {
-                biased;
-                () = wait_for_failure(&worker) => return ensure(!fits, "the session ended", worker.state()),
-                verdict = work => verdict,
-            };
-            verdict.and(ensure(fits, "the session survived a prefetch of", prefetch))
-        });
-    }
+    run_only(&[Relay], async |f| work_over_slow_link(f, 200, false).await);
 }

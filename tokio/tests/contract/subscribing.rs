@@ -3,6 +3,7 @@
 use core::future::IntoFuture;
 use core::time::Duration;
 
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::AckMode::{Auto, ClientIndividual};
 use stomp_tokio::{Error, HeartBeat};
 use tokio::time::sleep;
@@ -113,7 +114,7 @@ pub(crate) async fn replies_reach_their_requests(f: &Fixture) -> Verdict {
             request.reply().unwrap().body(request.body().clone()).await.unwrap();
         }
     };
-    let request = |body| client.request(&f.queue, body).into_future();
+    let request = |body| client.request(&f.queue, body).timeout(HANG_TIMEOUT).into_future();
     let (first, second, ()) = tokio::join!(request("1"), request("2"), serve);
     let replies = [first, second].map(|reply| reply.map(|reply| number(&reply)));
     ensure(replies == [Ok(1), Ok(2)], "wrong replies", replies)?;
@@ -140,7 +141,7 @@ pub(crate) async fn responder_outlives_a_requester(f: &Fixture) -> Verdict {
     let (service, requester) = (f.client().await, f.direct_client().await);
     let mut requests = service.subscribe(&f.queue).await.unwrap();
     let request = tokio::select! {
-        reply = requester.request(&f.queue, "0").into_future() => panic!("{reply:?}"),
+        reply = requester.request(&f.queue, "0").timeout(HANG_TIMEOUT).into_future() => panic!("{reply:?}"),
         request = f.next(&mut requests) => request?,
     };
     requester.disconnect().await;
@@ -160,10 +161,11 @@ pub(crate) async fn responder_outlives_a_requester(f: &Fixture) -> Verdict {
 pub(crate) async fn request_fails_with_its_session(f: &Fixture) -> Verdict {
     let (service, client) = (f.direct_client().await, f.client().await);
     let mut requests = service.subscribe(&f.queue).await.unwrap();
-    let (result, ()) = tokio::join!(client.request(&f.queue, "0").into_future(), async {
-        f.finish(&mut requests).await.unwrap();
-        f.cut(&client).await;
-    });
+    let (result, ()) =
+        tokio::join!(client.request(&f.queue, "0").timeout(HANG_TIMEOUT).into_future(), async {
+            f.finish(&mut requests).await.unwrap();
+            f.cut(&client).await;
+        });
     ensure(matches!(result, Err(Error::ConnectionLost)), "expected ConnectionLost", result)?;
     ensure_no_message(&mut requests).await?;
     f.disconnect_and_expect(&service, []).await
