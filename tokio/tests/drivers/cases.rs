@@ -14,6 +14,7 @@ use stomp_proto::server::{self, ConnectResponse, Delivery, ErrorResponse, Subscr
 use stomp_proto::{
     Client, ClientConfig, CloseReason, HeartBeat, Limits, Role, Server, ServerConfig,
 };
+use stomp_test::HANG_TIMEOUT;
 
 use crate::faults::{Fault, INJECTED};
 use crate::kinds::{AnyDriver, End, Kind};
@@ -251,9 +252,11 @@ pub(crate) fn unread_eof_does_not_confirm_disconnect<K: Kind>() {
 }
 
 pub(crate) fn unread_input_is_processed_before_a_timeout<K: Kind>() {
+    // Long enough that the timeout expires during the sleep, and not already before the flush.
+    const TIMEOUT: Duration = Duration::from_millis(500);
     let (disconnect_written, receipt_written) = (Barrier::new(2), Barrier::new(2));
     run_with::<K, _>(
-        [(Fault::None, Limits { disconnect_timeout: 10 * SHORT, ..LIMITS }), (Fault::None, LIMITS)],
+        [(Fault::None, Limits { disconnect_timeout: TIMEOUT, ..LIMITS }), (Fault::None, LIMITS)],
         |driver| {
             assert_matches!(driver.event(), Some(Event::Connected(_)));
             driver.session().disconnect(Instant::now().into()).unwrap();
@@ -261,7 +264,7 @@ pub(crate) fn unread_input_is_processed_before_a_timeout<K: Kind>() {
             (0..2).for_each(|_| driver.flush().unwrap());
             disconnect_written.wait();
             receipt_written.wait();
-            thread::sleep(12 * SHORT);
+            thread::sleep(TIMEOUT + 2 * SHORT);
             assert_eq!(driver.event(), Some(Event::Closed(CloseReason::Disconnected)));
         },
         |driver| {
@@ -337,7 +340,7 @@ pub(crate) fn with_time_limit(case: fn()) {
         case();
         done.send(())
     });
-    is_done.recv_timeout(Duration::from_secs(60)).expect("the case failed or timed out");
+    is_done.recv_timeout(HANG_TIMEOUT).expect("the case failed or timed out");
 }
 
 fn run<K: Kind>(
@@ -394,7 +397,7 @@ fn client<K: Kind>(limits: Limits) -> Client<K::Instant> {
 }
 
 fn server<K: Kind>(limits: Limits) -> Server<K::Instant, ()> {
-    Server::new(ServerConfig::new().limits(limits), Instant::now().into())
+    Server::new(ServerConfig::new().limits(limits).write_timeout(NEVER), Instant::now().into())
 }
 
 fn request() -> SendRequest<'static> {

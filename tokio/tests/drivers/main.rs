@@ -4,10 +4,10 @@
 
 mod back_pressure;
 mod cases;
+mod event_timeout;
 mod faults;
 mod kinds;
 mod poll_methods;
-mod timed_wait;
 mod virtual_time;
 mod websocket;
 mod workload;

@@ -22,17 +22,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use stomp_test::HANG_TIMEOUT;
 use tokio::runtime::Builder;
 
 use self::network::Network;
 use self::plan::{Api, Plan, Runtime};
 use self::run::{Run, WINDOW};
 
-/// A run fails if no message arrives for one or two of these periods. Both together are shorter than
-/// the 20 s after which the async client's WebSocket ping would wake it.
-const WATCHDOG_PERIOD: Duration = Duration::from_secs(8);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// A run has stalled if this many checks in a row find no new message and no thread with work. A
+/// slow run does not count, because its threads have work.
+///
+/// The checks take less than the 20 s after which the async client's WebSocket ping would wake it.
+const MAX_IDLE_CHECKS: u32 = 150;
 
 #[test]
 fn every_api_and_transport_with_a_fast_peer() {
@@ -72,29 +76,60 @@ fn run_with_watchdog(plan: Plan) -> Result<(), &'static str> {
         execute(&run);
         done.send(())
     });
+    // The broker's runtime has one thread.
+    let threads = 1 + client_threads(plan);
+    let (mut last_progress, mut idle_checks) = (Instant::now(), 0);
+    let mut progress = 0;
     loop {
-        let before = watched.progress.load(Relaxed);
-        match is_done.recv_timeout(WATCHDOG_PERIOD) {
+        match is_done.recv_timeout(CHECK_INTERVAL) {
             Ok(()) => return Ok(()),
             Err(RecvTimeoutError::Disconnected) => return Err("failed"),
-            Err(RecvTimeoutError::Timeout) if watched.progress.load(Relaxed) > before => {}
-            Err(RecvTimeoutError::Timeout) => return Err("stalled"),
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+        let before = progress;
+        progress = watched.progress.load(Relaxed);
+        if progress > before {
+            last_progress = Instant::now();
+        }
+        let is_idle = progress == before && watched.parked_threads.load(Relaxed) == threads;
+        idle_checks = if is_idle { idle_checks + 1 } else { 0 };
+        if idle_checks == MAX_IDLE_CHECKS || last_progress.elapsed() > HANG_TIMEOUT {
+            return Err("stalled");
         }
     }
+}
+
+fn client_threads(plan: Plan) -> usize {
+    match plan.runtime {
+        Runtime::CurrentThread => 1,
+        Runtime::MultiThread => 2,
+    }
+}
+
+/// Builds a runtime that keeps [`Run::parked_threads`] up to date.
+fn build_runtime(builder: &mut Builder, run: &Arc<Run>) -> tokio::runtime::Runtime {
+    let (parking, unparking) = (Arc::clone(run), Arc::clone(run));
+    builder.on_thread_park(move || {
+        parking.parked_threads.fetch_add(1, Relaxed);
+    });
+    builder.on_thread_unpark(move || {
+        unparking.parked_threads.fetch_sub(1, Relaxed);
+    });
+    builder.enable_all().build().unwrap()
 }
 
 fn execute(run: &Arc<Run>) {
     let plan = run.plan;
     let runtime = match plan.runtime {
         Runtime::CurrentThread => {
-            Builder::new_current_thread().enable_all().start_paused(plan.has_paused_clock()).build()
+            build_runtime(Builder::new_current_thread().start_paused(plan.has_paused_clock()), run)
         }
-        Runtime::MultiThread => Builder::new_multi_thread().worker_threads(2).enable_all().build(),
+        Runtime::MultiThread => {
+            build_runtime(Builder::new_multi_thread().worker_threads(client_threads(plan)), run)
+        }
     };
-    let runtime = runtime.unwrap();
     // In real time the broker has its own thread, which the client's handler cannot block.
-    let broker_runtime =
-        Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let broker_runtime = build_runtime(Builder::new_multi_thread().worker_threads(1), run);
     let handle = if plan.has_paused_clock() { runtime.handle() } else { broker_runtime.handle() };
     let network = Arc::new(Network::new(Arc::clone(run), handle.clone()));
     // A spawned task shares a worker with the tasks that it wakes, unlike the future of `block_on`.

@@ -1,6 +1,6 @@
 //! What the parts of one run share: its settings, its clock, and a record of the messages.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -23,6 +23,8 @@ pub(super) struct Run {
     pub(super) plan: Plan,
     /// Grows whenever a message is handled.
     pub(super) progress: AtomicU64,
+    /// How many of the runtimes' threads have no task to run.
+    pub(super) parked_threads: AtomicUsize,
     record: Mutex<Record>,
 }
 
@@ -58,7 +60,12 @@ impl Direction {
 
 impl Run {
     pub(super) fn new(plan: Plan) -> Self {
-        Self { plan, progress: AtomicU64::new(0), record: Mutex::default() }
+        Self {
+            plan,
+            progress: AtomicU64::new(0),
+            parked_threads: AtomicUsize::new(0),
+            record: Mutex::default(),
+        }
     }
 
     pub(super) fn record(&self) -> MutexGuard<'_, Record> {
