@@ -5,9 +5,14 @@
 use core::sync::atomic::AtomicU32;
 use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
+use std::io::{BufRead, BufReader, Write};
+use std::sync::mpsc;
 use std::thread;
 
 use futures_util::future::join;
+use stomp_proto::Limits;
+use stomp_test::HANG_TIMEOUT;
+use stomp_test::peer::read_frame;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{Client, Config, Error, HeartBeat, Message};
 use tokio::io::copy_bidirectional;
@@ -56,7 +61,13 @@ fn start() -> (Broker, Config) {
         }
     };
     thread::spawn(move || runtime.block_on(serve));
-    (broker, Config::new(url.parse().unwrap()))
+    (broker, config_for(&url))
+}
+
+/// Returns a configuration whose timeouts of CONNECT and DISCONNECT a busy machine cannot exceed.
+fn config_for(url: &str) -> Config {
+    let limits = Limits { disconnect_timeout: HANG_TIMEOUT, ..Limits::CLIENT };
+    Config::new(url.parse().unwrap()).connect_timeout(HANG_TIMEOUT).limits(limits)
 }
 
 async fn cut(broker: &Broker, client: &Client) {
@@ -95,7 +106,8 @@ async fn request_gets_its_reply_or_times_out() {
             question.ack().await.unwrap();
             question.reply().unwrap().body("yes").await.unwrap();
         };
-        let (reply, ()) = join(client.request("/queue/questions", "?").into_future(), answer).await;
+        let request = client.request("/queue/questions", "?").timeout(HANG_TIMEOUT);
+        let (reply, ()) = join(request.into_future(), answer).await;
         assert_eq!(reply.unwrap().body(), "yes");
         cut(&broker, &client).await;
     }
@@ -123,15 +135,51 @@ async fn worker_retries_across_a_reconnect() {
     assert_eq!((calls.into_inner(), broker.waiting("/queue/jobs")), (4, 0));
 }
 
+/// Plays a broker with one job, which reports the client's heart-beats instead of timing them.
+/// Returns the number of ACKs.
+fn serve_one_job(listener: &std::net::TcpListener, beats: &mpsc::Sender<()>) -> usize {
+    let socket = listener.accept().unwrap().0;
+    let write = |frame: &str| (&socket).write_all(frame.as_bytes()).unwrap();
+    let (mut input, mut acks) = (BufReader::new(&socket), 0);
+    loop {
+        if input.fill_buf().unwrap().starts_with(b"\n") {
+            input.consume(1);
+            beats.send(()).unwrap();
+            continue;
+        }
+        let frame = read_frame(&mut input).unwrap();
+        let header = |name| frame.lines().find_map(|line| line.strip_prefix(name));
+        if let Some(id) = header("receipt:") {
+            write(&stomp_test::receipt(id));
+        }
+        match frame.lines().next().unwrap() {
+            "CONNECT" => write("CONNECTED\nversion:1.2\nheart-beat:0,1\n\n\0"),
+            "SUBSCRIBE" => {
+                let id = header("id:").unwrap();
+                let headers = "destination:/queue/jobs\nmessage-id:1\nack:1";
+                write(&format!("MESSAGE\nsubscription:{id}\n{headers}\n\ntea\0"));
+            }
+            "ACK" => acks += 1,
+            "DISCONNECT" => return acks,
+            _ => {}
+        }
+    }
+}
+
 async fn blocking_handler_keeps_the_session() {
-    let (broker, config) = start();
-    // The broker ends the session after 2.5 s of silence.
-    let heart_beat = HeartBeat::every(Duration::from_secs(1));
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let config = config_for(&format!("stomp://{}", listener.local_addr().unwrap()));
+    let (beat, beats) = mpsc::channel();
+    let broker = thread::spawn(move || serve_one_job(&listener, &beat));
+    let heart_beat = HeartBeat { outgoing: 50, incoming: 0 };
     let client = config.heart_beat(heart_beat).connect().await.unwrap();
-    broker.put("/queue/jobs", "tea");
     let done = Notify::new();
     let handler = async |_: &Message| {
-        thread::sleep(Duration::from_secs(4));
+        // Only the heart-beats that arrive while this blocks the executor count.
+        while beats.try_recv().is_ok() {}
+        for _ in 0..5 {
+            beats.recv_timeout(HANG_TIMEOUT).expect("the handler holds up the heart-beats");
+        }
         done.notify_one();
         Ok::<(), Error>(())
     };
@@ -139,5 +187,5 @@ async fn blocking_handler_keeps_the_session() {
     client.disconnect().await;
     let state = client.state();
     assert_eq!((state.sessions, state.is_disconnect_confirmed), (1, true));
-    assert_eq!(broker.waiting("/queue/jobs"), 0);
+    assert_eq!(broker.join().unwrap(), 1);
 }
