@@ -36,6 +36,8 @@ use std::sync::Arc;
 use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag, TextMergeStream};
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol};
+use stomp_proto::Limits;
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{
     Backoff, Client, Config, ConnectionEvent, Message, Profile, SendError, Subscription,
     WorkerError, testing,
@@ -53,7 +55,17 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Fails a test that hangs.
 async fn with_timeout<T>(test: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(60), test).await.unwrap()
+    tokio::time::timeout(HANG_TIMEOUT, test).await.unwrap()
+}
+
+/// Returns a configuration whose timeouts of CONNECT and DISCONNECT a busy machine cannot exceed.
+fn config_for(url: &str) -> Config {
+    let limits = Limits { disconnect_timeout: HANG_TIMEOUT, ..Limits::CLIENT };
+    Config::new(url.parse().unwrap()).connect_timeout(HANG_TIMEOUT).limits(limits)
+}
+
+async fn connect(url: &str) -> Client {
+    config_for(url).connect().await.unwrap()
 }
 
 /// Receives a message and acknowledges it.
@@ -173,14 +185,14 @@ async fn assert_prints(name: &str, url: &str, bodies: &[&str]) {
 async fn the_first_program_receives_its_greeting() {
     let url = local_url(start_broker().await);
     assert_prints("greet", &url, &["hello"]).await;
-    let client = Client::connect(&url).await.unwrap();
+    let client = connect(&url).await;
     assert_eq!(remaining_jobs(&client, "/queue/greetings").await, [""; 0]);
 }
 
 #[tokio::test]
 async fn the_recipe_for_a_refused_login_prints_each_message() {
     let url = local_url(start_broker().await);
-    let client = Client::connect(&url).await.unwrap();
+    let client = connect(&url).await;
     send_jobs(&client, "/queue/news", &["one", "two"]).await;
     let mut program = example("refused_login", &url).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(program.stdout.take().unwrap()).lines();
@@ -247,7 +259,7 @@ async fn artemis_refusal_of_a_login_is_recognized() {
 
 async fn assert_refused_login_is_recognized(server: &str) {
     let url = url(server).replace(":guest@", ":revoked@");
-    let client = Config::new(url.parse().unwrap()).connect_in_background();
+    let client = config_for(&url).connect_in_background();
     with_timeout(client.watch().wait_for(refused_login::login_is_refused)).await.unwrap();
 }
 
@@ -260,7 +272,7 @@ async fn the_worker_survives_broker_restarts() {
         let mut running = tokio::spawn(proxy(listener, broker));
         let mut worker = example("worker", &local_url(address)).spawn().unwrap();
         let backoff = Backoff { first: Duration::from_millis(5), ..Backoff::default() };
-        let config = Config::new(local_url(address).parse().unwrap()).backoff(backoff);
+        let config = config_for(&local_url(address)).backoff(backoff);
         let client: Client = config.connect().await.unwrap();
         let mut results = client.subscribe("/queue/results").await.unwrap();
         let mut events = client.events();
@@ -343,7 +355,7 @@ async fn artemis_recipe() {
 #[tokio::test]
 #[ignore = "needs STOMP_ACTIVEMQ"]
 async fn activemq_recipe() {
-    let client = Client::connect(&url("ACTIVEMQ")).await.unwrap();
+    let client = connect(&url("ACTIVEMQ")).await;
     for _ in 0..2 {
         assert_prints("activemq", &url("ACTIVEMQ"), &["headline"]).await;
         // The second run would print this if the subscription still existed.
@@ -356,11 +368,12 @@ async fn activemq_recipe() {
 #[ignore = "needs STOMP_ACTIVEMQ"]
 async fn activemq_worker_survives_a_requester_that_has_left() {
     with_timeout(async {
-        let client = Client::connect(&url("ACTIVEMQ")).await.unwrap();
+        let client = connect(&url("ACTIVEMQ")).await;
         let deleted = "/remote-temp-queue/ID:gone:1";
         client.send("/queue/jobs").header("reply-to", deleted).body("old").await.unwrap();
         let _worker = example("worker", &url("ACTIVEMQ")).spawn().unwrap();
-        assert_eq!(client.request("/queue/jobs", "new").await.unwrap().body(), "NEW");
+        let reply = client.request("/queue/jobs", "new").timeout(HANG_TIMEOUT).await.unwrap();
+        assert_eq!(reply.body(), "NEW");
         assert_eq!(remaining_jobs(&client, "/queue/jobs.failed").await, [""; 0]);
     })
     .await;
@@ -375,7 +388,7 @@ async fn rabbitmq_recipes() {
 
 /// Connects through a relay that drops the connection whenever `cut` is notified.
 async fn connect_with_cuts(url: &str, cut: Arc<Notify>) -> Client {
-    let connect = Config::new(url.parse().unwrap()).connect_with(move |address| {
+    let connect = config_for(url).connect_with(move |address| {
         let cut = Arc::clone(&cut);
         async move {
             let mut socket = TcpStream::connect((address.host(), address.port())).await?;
@@ -460,12 +473,12 @@ async fn assert_stopping_strands_no_job(url: &str, kind: &str) {
     with_timeout(async {
         let name = format!("/queue/last-job-{}", fastrand::u64(..));
         let queue = format!("/amq{name}");
-        let client = Client::connect(url).await.unwrap();
+        let client = connect(url).await;
         let declare = client.subscribe(name).header("x-queue-type", kind);
         declare.await.unwrap().unsubscribe().await.unwrap();
         send_jobs(&client, &queue, &JOBS).await;
 
-        let workers = [Client::connect(url).await.unwrap(), Client::connect(url).await.unwrap()];
+        let workers = [connect(url).await, connect(url).await];
         for round in JOBS.chunks(2) {
             let mut busy = Vec::new();
             for (worker, expected) in workers.iter().zip(round) {
@@ -504,8 +517,8 @@ async fn stopping_after_a_job_lets_the_standby_continue_in_order() {
 }
 
 async fn assert_standby_continues(url: &str, queue: &str, redelivers: bool) {
-    let active = Client::connect(url).await.unwrap();
-    let standby = Client::connect(url).await.unwrap();
+    let active = connect(url).await;
+    let standby = connect(url).await;
     let mut jobs = last_job::subscribe(&active, queue).await.unwrap();
     send_jobs(&active, queue, &["0"]).await;
     let mut job = jobs.recv().await.unwrap();
@@ -532,10 +545,10 @@ async fn assert_standby_continues(url: &str, queue: &str, redelivers: bool) {
 async fn the_worker_moves_a_job_whose_result_queue_is_full_or_exits_without_losing_it() {
     for server in ["RABBITMQ", "GATEWAY"] {
         let url = url(server).replace("%2F", "full-queues");
-        let client = Client::connect(&url).await.unwrap();
+        let client = connect(&url).await;
         send_jobs(&client, "/queue/results", &["earlier"]).await;
         send_jobs(&client, "/queue/jobs", &["one", "two"]).await;
-        let error = with_timeout(run_worker(Config::new(url.parse().unwrap()))).await.unwrap_err();
+        let error = with_timeout(run_worker(config_for(&url))).await.unwrap_err();
         match (server, error.downcast_ref::<WorkerError<BoxError>>()) {
             (
                 "RABBITMQ",

@@ -7,11 +7,12 @@
 use core::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{Address, Client, Config, Message};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::{assert_prints, example, local_url, start_broker, url, with_timeout};
+use crate::{assert_prints, connect, example, local_url, start_broker, url, with_timeout};
 
 /// More than the 20 deliveries that a quorum queue allows.
 pub(crate) const RUNS: usize = 25;
@@ -64,7 +65,7 @@ async fn stream_recipe_keeps_its_stream() {
     for _ in 0..RUNS {
         assert_prints("rabbitmq_stream", &url, &["one", "two"]).await;
     }
-    let client = Client::connect(&url).await.unwrap();
+    let client = connect(&url).await;
     let subscribe = client.subscribe("/amq/queue/log").header("x-stream-offset", "first");
     let mut log = subscribe.ack_on_take().await.unwrap();
     for body in ["one", "two", "end"].repeat(RUNS) {
@@ -84,7 +85,7 @@ async fn assert_examples_keep_a_backlog(url: &str) {
 
 /// Checks an example that sends `body` to `queue`, and then takes one message from it.
 pub(crate) async fn assert_keeps_a_backlog(name: &str, url: &str, queue: &str, body: &str) {
-    let client = Client::connect(url).await.unwrap();
+    let client = connect(url).await;
     let mut sent = fill(&client, queue, RUNS + SURPLUS).await;
     let mut printed = Vec::new();
     for _ in 0..RUNS {
@@ -98,7 +99,7 @@ pub(crate) async fn assert_keeps_a_backlog(name: &str, url: &str, queue: &str, b
 
 /// Checks the `client` example of stomp-proto.
 async fn assert_client_keeps_a_backlog(url: String) {
-    let client = Client::connect(&url).await.unwrap();
+    let client = connect(&url).await;
     // A quorum queue accepts 33 ACKs in a burst, so `client` unsubscribes only after more.
     let cases =
         [("client", 1), ("client-individual", 1), ("client", 33), ("client-individual", 100)];
@@ -198,7 +199,8 @@ pub(crate) async fn consume(client: &Client, queue: &str, expected: usize) -> Ve
     let mut subscription = subscribe.ack_on_take().await.unwrap();
     let mut messages = Vec::new();
     loop {
-        let wait = Duration::from_millis(if messages.len() < expected { 30_000 } else { 500 });
+        let wait =
+            if messages.len() < expected { HANG_TIMEOUT } else { Duration::from_millis(500) };
         let Ok(message) = timeout(wait, subscription.recv()).await else { break };
         messages.push(message.unwrap());
     }

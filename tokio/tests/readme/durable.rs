@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 
 use futures_util::future::try_join_all;
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{AckMode, Address, Client, Subscribe, Subscription};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Lines};
 use tokio::net::{TcpListener, lookup_host};
@@ -13,7 +14,7 @@ use tokio::process::{Child, ChildStdout};
 use tokio::time::{sleep, timeout};
 
 use crate::backlog::quorum_url;
-use crate::{example, listen_again, local_url, proxy, start_broker, url, with_timeout};
+use crate::{connect, example, listen_again, local_url, proxy, start_broker, url, with_timeout};
 
 const TOPIC: &str = "/topic/orders";
 const EXCHANGE: &str = "/exchange/amq.direct/orders";
@@ -139,7 +140,7 @@ async fn assert_deletion_removes_only_its_backlog(url: &str) {
 
 /// Follows the recipe's note on a reader that had no id.
 async fn assert_upgrade_finds_the_old_backlog(url: &str) {
-    let old_reader = Client::connect(url).await.unwrap();
+    let old_reader = connect(url).await;
     let mut orders = subscribe(&old_reader, TOPIC).id(GENERATED_ID).await.unwrap();
     publish(url, 0..1).await;
     let order = with_timeout(orders.recv()).await.unwrap();
@@ -158,7 +159,7 @@ async fn assert_upgrade_finds_the_old_backlog(url: &str) {
 
 /// Follows the recipe's steps to a new id, for a reader that had neither an id nor `auto-delete:false`.
 async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
-    let old_reader = Client::connect(url).await.unwrap();
+    let old_reader = connect(url).await;
     let mut orders =
         subscribe_with_only_durable(&old_reader, TOPIC).id(GENERATED_ID).await.unwrap();
     publish(url, 0..ORDERS).await;
@@ -175,14 +176,14 @@ async fn assert_old_reader_finishes_a_shared_backlog(url: &str) {
     publish(url, last..last + 1).await;
     let order = with_timeout(orders.recv()).await.unwrap();
     let old_id = order.header("subscription").unwrap().into_owned();
-    let refused = Client::connect(url).await.unwrap();
+    let refused = connect(url).await;
     let result = with_timeout(subscribe(&refused, TOPIC).id(old_id.clone()).into_future()).await;
     assert!(result.unwrap_err().to_string().contains("precondition_failed"), "{url}");
     refused.disconnect().await;
     old_reader.disconnect().await;
     // RabbitMQ deletes the queue in the background, and can refuse a SEND meanwhile.
-    sleep(Duration::from_secs(2)).await;
-    let separate = Client::connect(url).await.unwrap();
+    with_timeout(wait_for_deletion(url, &old_id)).await;
+    let separate = connect(url).await;
     let mut orders = subscribe_with_only_durable(&separate, TOPIC).id(old_id).await.unwrap();
     publish(url, last + 1..last + 2).await;
     let order = with_timeout(orders.recv()).await.unwrap();
@@ -199,7 +200,7 @@ async fn assert_exchange_needs_a_non_exclusive_queue(url: &str) {
     // STOMP cannot delete the new queue, so each run has its own key.
     let exchange = format!("{EXCHANGE}-{}", fastrand::u64(..));
     let start = async |id: &str, is_exclusive: bool| {
-        let client = Client::connect(url).await.unwrap();
+        let client = connect(url).await;
         let mut subscribe = subscribe(&client, &exchange).id(id);
         if !is_exclusive {
             subscribe = subscribe.header("exclusive", "false");
@@ -272,7 +273,7 @@ impl Reader {
     }
 
     async fn next(&mut self) -> usize {
-        let line = timeout(Duration::from_secs(60), self.output.next_line()).await;
+        let line = timeout(HANG_TIMEOUT, self.output.next_line()).await;
         assert!(line.is_ok(), "{}: an order is missing", self.url);
         parse_order(&line.unwrap().unwrap().unwrap())
     }
@@ -303,7 +304,7 @@ async fn publish(url: &str, orders: Range<usize>) {
 }
 
 async fn publish_to(url: &str, destination: &str, orders: Range<usize>) {
-    let client = Client::connect(url).await.unwrap();
+    let client = connect(url).await;
     let mut receipts = Vec::new();
     for order in orders {
         let send = client.send(destination).header("persistent", "true");
@@ -323,8 +324,22 @@ fn subscribe_with_only_durable<'a>(client: &'a Client, destination: &str) -> Sub
     subscribe.header("durable", "true")
 }
 
+/// Waits until an `auto-delete` queue is gone, which is when its id works without that flag.
+async fn wait_for_deletion(url: &str, id: &str) {
+    loop {
+        let client = connect(url).await;
+        if let Ok(orders) = subscribe(&client, TOPIC).id(id).await {
+            orders.unsubscribe_with(&[("durable", "true")]).await.unwrap();
+            client.disconnect().await;
+            return;
+        }
+        client.disconnect().await;
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
 async fn delete(url: &str, id: &str) {
-    let client = Client::connect(url).await.unwrap();
+    let client = connect(url).await;
     let orders = with_timeout(subscribe(&client, TOPIC).id(id).into_future()).await.unwrap();
     with_timeout(orders.unsubscribe_with(&[("durable", "true")])).await.unwrap();
     client.disconnect().await;

@@ -107,14 +107,14 @@ mod on_a_signal {
     use std::process::Stdio;
 
     use futures_util::future::join_all;
-    use stomp_tokio::Client;
     use tokio::io::{AsyncBufReadExt, BufReader};
     use tokio::process::Command;
 
     use crate::backlog::{RUNS, consume};
-    use crate::{example, local_url, start_broker, url, with_timeout};
+    use crate::{connect, example, local_url, start_broker, url, with_timeout};
 
-    /// A run usually finishes 16 jobs, so this leaves enough for signals that arrive late.
+    /// The backlog at the start of each round. A run usually finishes 16 jobs, so this leaves enough
+    /// for signals that arrive many seconds late.
     const JOBS: usize = 3000;
     /// A run takes about a second, so this many overlap.
     const WORKERS: usize = 5;
@@ -141,7 +141,7 @@ mod on_a_signal {
     }
 
     async fn assert_each_job_is_finished_or_left(url: &str, queue_type: Option<&str>) {
-        let client = Client::connect(url).await.unwrap();
+        let client = connect(url).await;
         let mut queue = format!("/queue/stop-{}", fastrand::u64(..));
         let results = format!("{queue}-results");
         if let Some(kind) = queue_type {
@@ -149,27 +149,28 @@ mod on_a_signal {
             declare.await.unwrap().unsubscribe().await.unwrap();
             queue.insert_str(0, "/amq");
         }
-        let mut receipts = Vec::new();
-        for job in 0..JOBS {
-            let send = client.send(&queue).header("reply-to", &results).body(job.to_string());
-            receipts.push(send.start().await);
-        }
-        with_timeout(futures_util::future::try_join_all(receipts)).await.unwrap();
-
-        let mut finished = Vec::new();
+        let (mut sent, mut finished) = (0, Vec::new());
         for _ in 0..RUNS / WORKERS {
+            let mut receipts = Vec::new();
+            while sent < JOBS + finished.len() {
+                let send = client.send(&queue).header("reply-to", &results).body(sent.to_string());
+                receipts.push(send.start().await);
+                sent += 1;
+            }
+            with_timeout(futures_util::future::try_join_all(receipts)).await.unwrap();
+
             let signals = ["INT", "TERM"].into_iter().cycle().take(WORKERS);
             let runs = signals.map(|signal| run_and_interrupt(url, &queue, signal));
             finished.extend(with_timeout(join_all(runs)).await.concat());
         }
         let results = with_timeout(consume(&client, &results, finished.len())).await;
         assert_eq!(results.len(), finished.len(), "{url} {queue_type:?}");
-        let left = with_timeout(consume(&client, &queue, JOBS - finished.len())).await;
+        let left = with_timeout(consume(&client, &queue, sent - finished.len())).await;
         let left: Vec<usize> =
             left.iter().map(|job| String::from_utf8_lossy(job.body()).parse().unwrap()).collect();
         let mut jobs = [&*finished, &*left].concat();
         jobs.sort_unstable();
-        assert!(jobs.into_iter().eq(0..JOBS), "{url} {queue_type:?}: {finished:?} and {left:?}");
+        assert!(jobs.into_iter().eq(0..sent), "{url} {queue_type:?}: {finished:?} and {left:?}");
         client.disconnect().await;
     }
 
