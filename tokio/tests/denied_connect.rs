@@ -15,7 +15,8 @@ use core::ffi::{c_char, c_int, c_void};
 use std::io::{self, ErrorKind};
 use std::os::fd::RawFd;
 
-use stomp_test::peer::{ClosedPort, LIMIT};
+use stomp_test::HANG_TIMEOUT;
+use stomp_test::peer::ClosedPort;
 use stomp_tokio::{Client, Config, ConnectError, Failure};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -65,7 +66,7 @@ async fn recipe_does_not_take_eperm_for_a_refused_login() {
         let mut states = client.watch();
         let failed =
             states.wait_for(|state| matches!(state.last_error, Some(Failure::Connect { .. })));
-        let state = timeout(LIMIT, failed).await.unwrap().unwrap();
+        let state = timeout(HANG_TIMEOUT, failed).await.unwrap().unwrap();
         assert_eq!(refused_login::login_is_refused(&state), is_refused, "{state:?}");
     }
 }
@@ -83,18 +84,18 @@ async fn eperm_from_the_callers_connector_is_permanent() {
 async fn listen() -> (TcpListener, Config) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("stomp://{}", listener.local_addr().unwrap()).parse().unwrap();
-    (listener, Config::recommended(address))
+    (listener, Config::recommended(address).connect_timeout(HANG_TIMEOUT))
 }
 
 async fn accept_session(listener: &TcpListener) -> TcpStream {
-    let (mut socket, _) = timeout(LIMIT, listener.accept()).await.unwrap().unwrap();
+    let (mut socket, _) = timeout(HANG_TIMEOUT, listener.accept()).await.unwrap().unwrap();
     BufReader::new(&mut socket).read_until(0, &mut Vec::new()).await.unwrap();
     socket.write_all(b"CONNECTED\nversion:1.2\n\n\0").await.unwrap();
     socket
 }
 
 async fn io_error(connecting: impl Future<Output = Result<Client, ConnectError>>) -> io::Error {
-    match timeout(LIMIT, connecting).await.unwrap() {
+    match timeout(HANG_TIMEOUT, connecting).await.unwrap() {
         Err(ConnectError::Io(error)) => error,
         other => panic!("{other:?}"),
     }

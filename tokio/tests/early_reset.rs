@@ -20,7 +20,8 @@ use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Broker, Protocol};
 use stomp_proto::client::Event;
 use stomp_proto::{Client, ClientConfig, blocking};
-use stomp_test::peer::{CloseKind, LIMIT, SessionStage, close_as, play, sockets};
+use stomp_test::HANG_TIMEOUT;
+use stomp_test::peer::{CloseKind, SessionStage, close_as, play, sockets};
 use stomp_tokio::{Config, Driver};
 use tokio::time::timeout;
 
@@ -77,7 +78,7 @@ async fn wait_for_broker_tries_again() {
                 io::copy(&mut socket, &mut io::sink())
             });
         });
-        timeout(LIMIT, config.connect()).await.unwrap().unwrap();
+        timeout(HANG_TIMEOUT, config.connect()).await.unwrap().unwrap();
     }
 }
 
@@ -89,13 +90,14 @@ async fn broker_stores_the_last_message() {
     let broker = broker.tcp_keepalive(Duration::from_secs(60)).unwrap();
     let (_, address) = broker.addresses().next().unwrap();
     tokio::spawn(broker.run(pending()));
-    let reader = Config::new(address_of(address)).connect().await.unwrap();
+    let reader =
+        Config::new(address_of(address)).connect_timeout(HANG_TIMEOUT).connect().await.unwrap();
     let mut messages = reader.subscribe("/queue/a").ack_on_take().await.unwrap();
     for refusal in REFUSALS {
         let sender = TcpStream::connect(address).unwrap();
         let frames = "CONNECT\n\n\0SEND\ndestination:/queue/a\n\nlast\0";
         before_next_option(refusal, || reset(sender, frames));
-        let message = timeout(LIMIT, messages.recv()).await.unwrap().unwrap();
+        let message = timeout(HANG_TIMEOUT, messages.recv()).await.unwrap().unwrap();
         assert_eq!(message.body(), "last");
         message.ack().await.unwrap();
     }
@@ -126,7 +128,7 @@ async fn connect_error(refusal: c_int) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let config = Config::new(address_of(listener.local_addr().unwrap()));
     before_next_option(refusal, move || reset(listener.accept().unwrap().0, ERROR));
-    let error = config.connect().await.unwrap_err();
+    let error = config.connect_timeout(HANG_TIMEOUT).connect().await.unwrap_err();
     format!("{error}: {error:?}")
 }
 
@@ -150,7 +152,7 @@ fn reset_socket(refusal: c_int) -> TcpStream {
     REFUSAL.set(refusal);
     let (near, far) = sockets();
     reset(far, ERROR);
-    assert!(wait_for_reset(near.as_raw_fd(), LIMIT));
+    assert!(wait_for_reset(near.as_raw_fd(), HANG_TIMEOUT));
     near
 }
 
@@ -207,7 +209,7 @@ unsafe extern "C" fn setsockopt(
     const RTLD_NEXT: isize = -1;
     if let Some(peer) = PEER.take() {
         peer();
-        assert!(wait_for_reset(fd, LIMIT));
+        assert!(wait_for_reset(fd, HANG_TIMEOUT));
     }
     if wait_for_reset(fd, Duration::ZERO) {
         // SAFETY: the address of this thread's `errno` is always valid.

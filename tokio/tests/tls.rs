@@ -5,7 +5,6 @@
 
 use core::assert_matches;
 use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use core::time::Duration;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use std::{env, fs, io};
 
 use stomp_broker::backend::{Memory, MemoryLimits};
 use stomp_broker::{Address, Protocol, Tls};
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::rustls::crypto::ring;
 use stomp_tokio::rustls::pki_types::CertificateDer;
 use stomp_tokio::rustls::{ClientConfig, RootCertStore};
@@ -68,13 +68,18 @@ impl Broker {
             .unwrap()
             .with_root_certificates(roots)
             .with_no_client_auth();
-        Config::new(url.parse().unwrap()).tls(Arc::new(tls))
+        config_for(url).tls(Arc::new(tls))
     }
+}
+
+/// Returns a configuration whose connect timeout a busy machine cannot exceed.
+fn config_for(url: &str) -> Config {
+    Config::new(url.parse().unwrap()).connect_timeout(HANG_TIMEOUT)
 }
 
 /// Fails a test that hangs.
 async fn with_timeout(test: impl Future<Output = ()>) {
-    tokio::time::timeout(Duration::from_secs(60), test).await.unwrap();
+    tokio::time::timeout(HANG_TIMEOUT, test).await.unwrap();
 }
 
 #[tokio::test]
@@ -113,7 +118,7 @@ async fn untrusted_or_mismatched_certificates_are_refused() {
         #[cfg(not(feature = "tls"))]
         drop(ring::default_provider().install_default());
         let url = format!("stomps://localhost:{port}");
-        let error = Config::new(url.parse().unwrap()).connect().await.unwrap_err();
+        let error = config_for(&url).connect().await.unwrap_err();
         assert_matches!(&error, ConnectError::Io(_));
         assert!(error.to_string().contains("certificate"), "{error}");
         let url = format!("stomps://127.0.0.1:{port}");
@@ -158,7 +163,7 @@ async fn error_names_ssl_cert_file_and_its_format() {
     without_platform_roots("error_names_ssl_cert_file_and_its_format", async |roots| {
         let broker = Broker::start().await;
         let url = format!("stomps://localhost:{}", broker.stomps_port);
-        let config = Config::new(url.parse().unwrap());
+        let config = config_for(&url);
         let marked = format!("\u{feff}{}", broker.certificate_pem);
         let utf_16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for contents in [broker.certificate.to_vec(), marked.into_bytes(), utf_16] {
@@ -180,7 +185,7 @@ async fn error_names_ssl_cert_file_and_its_format() {
 async fn error_omits_ssl_cert_file_if_it_is_not_set() {
     with_empty_roots_in("SSL_CERT_DIR", "error_omits_ssl_cert_file_if_it_is_not_set", async |_| {
         let url = format!("stomps://localhost:{}", Broker::start().await.stomps_port);
-        let error = Config::new(url.parse().unwrap()).connect().await.unwrap_err().to_string();
+        let error = config_for(&url).connect().await.unwrap_err().to_string();
         assert!(error.contains(NO_ROOTS) && error.contains("install them"), "{error}");
         assert!(!error.contains("SSL_CERT_FILE"), "{error}");
     })
@@ -203,7 +208,7 @@ async fn error_names_missing_root_certificates_only_if_there_are_none() {
             fs::write(roots, pem).unwrap();
             for url in &urls {
                 // Waiting does not help with a refused certificate, so this returns.
-                let config = Config::new(url.parse().unwrap()).wait_for_broker(true);
+                let config = config_for(url).wait_for_broker(true);
                 let error = config.connect().await.unwrap_err();
                 let ConnectError::Io(error) = error else { panic!("{error}") };
                 assert_eq!(error.kind(), io::ErrorKind::InvalidData, "{error}");
@@ -221,7 +226,7 @@ async fn client_retries_until_root_certificates_are_installed() {
     without_platform_roots(name, async |roots| {
         let broker = Broker::start().await;
         let url = format!("stomps://localhost:{}", broker.stomps_port);
-        let client = Config::new(url.parse().unwrap()).connect_in_background();
+        let client = config_for(&url).connect_in_background();
         let mut events = client.events();
         for _ in 0..2 {
             let event = events.recv().await.unwrap();
@@ -250,7 +255,7 @@ async fn outage_is_waited_for_although_root_certificates_are_missing() {
                 Ok(tokio::io::join(input.take(if is_up { u64::MAX } else { 0 }), output))
             }
         };
-        let config = Config::new("stomps://localhost".parse().unwrap()).wait_for_broker(true);
+        let config = config_for("stomps://localhost").wait_for_broker(true);
         let error = config.connect_with(open).await.unwrap_err();
         assert_eq!(attempts.load(Relaxed), 3, "{error}");
         assert!(error.to_string().contains(NO_ROOTS), "{error}");
@@ -265,12 +270,12 @@ async fn plain_connection_or_own_roots_need_no_platform_roots() {
         let broker = Broker::start().await;
         for (scheme, port) in [("stomp", broker.plain_port), ("ws", broker.ws_port)] {
             let url = format!("{scheme}://localhost:{port}");
-            Config::new(url.parse().unwrap()).connect().await.unwrap();
+            config_for(&url).connect().await.unwrap();
         }
         let url = format!("stomps://localhost:{}", broker.stomps_port);
         broker.config(&url).connect().await.unwrap();
         let tls = ClientConfig::builder().with_root_certificates(RootCertStore::empty());
-        let config = Config::new(url.parse().unwrap()).tls(tls.with_no_client_auth().into());
+        let config = config_for(&url).tls(tls.with_no_client_auth().into());
         let error = config.connect().await.unwrap_err().to_string();
         assert!(error.contains("UnknownIssuer") && !error.contains(NO_ROOTS), "{error}");
     })
@@ -295,7 +300,7 @@ async fn closed_port_or_unknown_host_is_an_io_error() {
         // A label this long is invalid, so the lookup fails without asking a name server.
         let unknown = format!("stomp://{}.invalid", "a".repeat(70));
         for url in [closed, unknown] {
-            let error = Config::new(url.parse().unwrap()).connect().await.unwrap_err();
+            let error = config_for(&url).connect().await.unwrap_err();
             assert_matches!(error, ConnectError::Io(_));
         }
     })

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::proto::Limits;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Client, Error, HeartBeat, SendError};
@@ -146,7 +147,8 @@ fn tail_of_a_burst_is_written_when_the_runtime_shuts_down() {
         connection
     });
     drop(runtime);
-    Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    runtime.block_on(async {
         for _ in 0..40 {
             assert!(connection.frame().await.starts_with("SEND"));
         }
@@ -228,7 +230,8 @@ async fn calls_in_a_burst_fail_like_single_calls() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn bursts_of_several_threads_keep_their_order() {
     let broker = Broker::new();
-    let client = broker.config().max_pending(20).connect().await.unwrap();
+    let client =
+        broker.config().connect_timeout(HANG_TIMEOUT).max_pending(20).connect().await.unwrap();
     let tasks = ["/topic/a", "/topic/b", "/topic/c"].map(|topic| {
         let client = client.clone();
         tokio::spawn(async move {

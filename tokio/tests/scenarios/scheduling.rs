@@ -9,12 +9,13 @@ use std::io;
 use std::sync::{Arc, mpsc};
 
 use futures_util::FutureExt;
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{Client, Overflow, Subscription, SubscriptionStatus};
 use tokio::io::{AsyncRead, DuplexStream, ReadBuf, ReadHalf};
 use tokio::runtime::Builder;
 
-use crate::peer::{Connection, Peer, config, run_until_idle, secs};
+use crate::peer::{Connection, Peer, config, run_until_idle};
 
 /// Returns CONNECTED, and then heart-beats for [`Flood::READS`] reads. Unlike tokio's own streams,
 /// it never makes a task yield.
@@ -230,5 +231,5 @@ fn callback_on_the_connection_task_can_call_the_client() {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         done.send(runtime.unwrap().block_on(scenario))
     });
-    assert_eq!(result.recv_timeout(secs(20)), Ok(1));
+    assert_eq!(result.recv_timeout(HANG_TIMEOUT), Ok(1));
 }

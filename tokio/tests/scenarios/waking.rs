@@ -8,11 +8,12 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::task::Wake;
 
 use futures_util::{FutureExt, StreamExt};
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{Client, EndReason, Status, Subscription};
 use tokio::io::{AsyncWriteExt, DuplexStream};
 
 use crate::batching::InspectWriter;
-use crate::peer::{config, header, run_until_idle, secs, start};
+use crate::peer::{config, header, run_until_idle, start};
 
 /// Takes all messages as soon as it is woken, like a thread that preempts the connection task.
 struct Reader {
@@ -260,7 +261,7 @@ impl Wake for LockProbe {
             client.send("/b").no_receipt().into_future().now_or_never();
             done.send(())
         });
-        self.results.send(is_done.recv_timeout(secs(10)).is_ok()).unwrap();
+        self.results.send(is_done.recv_timeout(HANG_TIMEOUT).is_ok()).unwrap();
     }
 }
 

@@ -9,6 +9,7 @@ use std::net::TcpListener;
 use allocation_counter::measure;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
+use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{AckMode, Client, Config};
 use tokio::runtime::{Builder, Runtime};
 
@@ -50,7 +51,7 @@ fn start() -> (Runtime, Config) {
     std::thread::spawn(move || serve(&listener));
     (
         Builder::new_current_thread().enable_all().build().unwrap(),
-        Config::new(address.parse().unwrap()),
+        Config::new(address.parse().unwrap()).connect_timeout(HANG_TIMEOUT),
     )
 }
 

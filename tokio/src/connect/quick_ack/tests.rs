@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::io::{self, Read};
 use std::sync::mpsc;
 
+use stomp_test::HANG_TIMEOUT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Builder;
@@ -50,7 +51,7 @@ impl MockSockRef {
 /// tokio would advance it whenever the test waits for a socket.
 async fn hold_clock() -> mpsc::Sender<()> {
     let (guard, dropped) = mpsc::channel();
-    spawn_blocking(move || dropped.recv_timeout(Duration::from_secs(60)));
+    spawn_blocking(move || dropped.recv_timeout(HANG_TIMEOUT));
     advance(TICK / 4).await;
     guard
 }
@@ -72,7 +73,8 @@ async fn calls_after(time: Duration) -> Vec<&'static str> {
 async fn listen() -> (TcpListener, Config) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("stomp://{}", listener.local_addr().unwrap());
-    (listener, Config::new(url.parse().unwrap()))
+    // A test that advances the clock in a loop must not outrun a real socket's handshake.
+    (listener, Config::new(url.parse().unwrap()).connect_timeout(Duration::from_hours(24)))
 }
 
 async fn read_frame(socket: &mut TcpStream) -> String {
