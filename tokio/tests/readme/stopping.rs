@@ -149,13 +149,13 @@ mod on_a_signal {
             declare.await.unwrap().unsubscribe().await.unwrap();
             queue.insert_str(0, "/amq");
         }
-        let (mut sent, mut finished) = (0, Vec::new());
+        let (mut total, mut finished) = (0, Vec::new());
         for _ in 0..RUNS / WORKERS {
             let mut receipts = Vec::new();
-            while sent < JOBS + finished.len() {
-                let send = client.send(&queue).header("reply-to", &results).body(sent.to_string());
+            while total < JOBS + finished.len() {
+                let send = client.send(&queue).header("reply-to", &results).body(total.to_string());
                 receipts.push(send.start().await);
-                sent += 1;
+                total += 1;
             }
             with_timeout(futures_util::future::try_join_all(receipts)).await.unwrap();
 
@@ -165,12 +165,12 @@ mod on_a_signal {
         }
         let results = with_timeout(consume(&client, &results, finished.len())).await;
         assert_eq!(results.len(), finished.len(), "{url} {queue_type:?}");
-        let left = with_timeout(consume(&client, &queue, sent - finished.len())).await;
+        let left = with_timeout(consume(&client, &queue, total - finished.len())).await;
         let left: Vec<usize> =
             left.iter().map(|job| String::from_utf8_lossy(job.body()).parse().unwrap()).collect();
         let mut jobs = [&*finished, &*left].concat();
         jobs.sort_unstable();
-        assert!(jobs.into_iter().eq(0..sent), "{url} {queue_type:?}: {finished:?} and {left:?}");
+        assert!(jobs.into_iter().eq(0..total), "{url} {queue_type:?}: {finished:?} and {left:?}");
         client.disconnect().await;
     }
 

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use stomp_test::HANG_TIMEOUT;
 use tokio::runtime::Builder;
@@ -78,7 +78,7 @@ fn run_with_watchdog(plan: Plan) -> Result<(), &'static str> {
     });
     // The broker's runtime has one thread.
     let threads = 1 + client_threads(plan);
-    let (mut last_progress, mut idle_checks) = (Instant::now(), 0);
+    let (mut last_progress, mut idle_checks) = (std::time::Instant::now(), 0);
     let mut progress = 0;
     loop {
         match is_done.recv_timeout(CHECK_INTERVAL) {
@@ -89,7 +89,7 @@ fn run_with_watchdog(plan: Plan) -> Result<(), &'static str> {
         let before = progress;
         progress = watched.progress.load(Relaxed);
         if progress > before {
-            last_progress = Instant::now();
+            last_progress = std::time::Instant::now();
         }
         let is_idle = progress == before && watched.parked_threads.load(Relaxed) == threads;
         idle_checks = if is_idle { idle_checks + 1 } else { 0 };
