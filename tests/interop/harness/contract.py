@@ -24,6 +24,8 @@ AUXILIARY = (
     "SSL_CERT_FILE", "STOMP_ACTIVEMQ_WS_TCP", "STOMP_ARTEMIS_JMS", "STOMP_ARTEMIS_MULTICAST", "STOMP_RABBITMQCTL",
     "STOMP_SPRING_UNSAFE_ORDER",
 )
+# The names of the tests that measure time start with this.
+TIMED = "timed_"
 LONG_WAITS = "keeps_session"
 
 
@@ -70,11 +72,11 @@ def servers(
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> None:
     """Runs the contract suite, and checks that it used every server."""
-    skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", "restarts::", LONG_WAITS)
+    skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", "restarts::", LONG_WAITS, TIMED)
     out = run_suite(urls, *(f"--skip={name}" for name in skipped))
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.
-        out += run_suite(urls, LONG_WAITS)
+        out += run_suite(urls, LONG_WAITS, f"--skip={TIMED}")
     for variable, url in urls.items():
         # The suite silently leaves out a server whose variable it does not know.
         parts = urllib.parse.urlsplit(url)
@@ -99,8 +101,18 @@ def check_recipes(urls: dict[str, str]) -> None:
     """Runs the programs of the guide. The Artemis recipe must work on the stock acceptor."""
     env = {**urls, "STOMP_ARTEMIS": urls["STOMP_ARTEMIS_MULTICAST"]}
     suites = ("--test", "readme", "--test", "programs")
-    status, out, err = output_of([*CARGO_TEST, *suites, "--", "--ignored"], env, TIMEOUT)
+    status, out, err = output_of([*CARGO_TEST, *suites, "--", "--ignored", f"--skip={TIMED}"], env, TIMEOUT)
     passed = re.findall(r"^test (\S+) \.\.\. ok$", out, re.MULTILINE)
     if status != 0 or not passed:
         raise ProcessError(f"the recipes failed:\n{out}{err}")
     print("ok    recipes ", *passed, flush=True)
+
+
+def check_timed(env: dict[str, str]) -> None:
+    """Runs the tests of all suites that measure time, one after the other."""
+    command = [*CARGO_TEST, "--tests", "--", "--ignored", "--test-threads=1", TIMED]
+    status, out, err = output_of(command, env, TIMEOUT)
+    passed = re.findall(r"^test (\S+) +\.\.\. ok$", out, re.MULTILINE)
+    if status != 0 or not passed:
+        raise ProcessError(f"a test that measures time failed:\n{out}{err}")
+    print("ok    timed ", *passed, flush=True)

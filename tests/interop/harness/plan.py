@@ -19,7 +19,7 @@ from harness.process import HANG_TIMEOUT, allow_many_files, ensure_servers_run, 
 from harness.quiet import check_quiet
 from harness.relay import check_relay
 from harness.restarts import Restartable, check_crashes, check_restarts
-from harness.stories import attack, tell_stories
+from harness.stories import attack, tell_stories, variables
 from harness.table import table
 from harness.tls import check_tls
 from harness.topic_exchange import check_topic_exchange
@@ -39,7 +39,7 @@ BEATS = 4
 PLAYERS = 3
 
 # What a run checks in addition to the clients.
-QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes", "full-disk")
+QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes", "full-disk", "timed")
 PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
@@ -55,7 +55,7 @@ class Run:
 
     is_quick: bool
     only: str
-    skipped: str
+    skipped: list[str]
     failovers: str = ""
     results: list = field(default_factory=list)
     own_results: list = field(default_factory=list)
@@ -126,7 +126,7 @@ class Run:
             if self._includes("worker"):
                 for server in ours:
                     check_worker(server)
-            if self._includes("contract") or self._includes("recipes"):
+            if any(self._includes(part) for part in ("contract", "recipes", "timed")):
                 killable["Artemis"] = start(Restartable(artemis, folder, ports))
                 urls = start(contract.servers(folder, ports, rabbit, classic, killable["Artemis"].server, ours[1].tcp))
             if self._includes("contract"):
@@ -145,6 +145,8 @@ class Run:
                 check_topic_exchange(folder, ports)
             if self._includes("crashes"):
                 check_crashes(folder, ports)
+            if self._includes("timed"):
+                contract.check_timed(urls | variables(rabbit))
             if self._includes("contract"):
                 # Last, because it kills the servers that the other checks share.
                 check_restarts(folder, urls, killable)
@@ -154,7 +156,7 @@ class Run:
     def _includes(self, part):
         if self.only:
             return self.only == part
-        return part != self.skipped and (part in QUICK_PARTS or not self.is_quick)
+        return part not in self.skipped and (part in QUICK_PARTS or not self.is_quick)
 
     def _check_chat(self):
         script = place.INTEROP / "browser" / "chat.py"

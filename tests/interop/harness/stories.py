@@ -3,12 +3,10 @@
 import os
 
 from harness import place
+from harness.contract import TIMED, TIMEOUT
 from harness.process import output_of
+from peers.rabbitmq import RabbitMq
 
-BUILD_TIMEOUT = 900
-# This only detects a hang. The stories run one at a time and mostly wait, so they take about seven
-# minutes, and over ten while CI compiles and runs other tests on the same two cores.
-TIMEOUT = 1500
 TAIL = 3000
 
 
@@ -19,12 +17,14 @@ def tell_stories(rabbit, is_quick):
     two brokers, one of which is killed half way.
     """
     build = ["--workspace"] if is_quick else ["-p", "stomp-broker", "--release"]
-    options = ["--include-ignored", "--test-threads=1"]
-    if is_quick:
-        # These are slow and use no RabbitMQ: `cargo test` runs them in the same way.
-        options += ["--skip", "pressure::", "--skip", "startup_check_times_out"]
-        options += ["--skip", "isolation::retries_and_transactions", "--skip", "isolation::workers_that_send"]
-    return _test("stories", rabbit, build, options) or _test("heap", rabbit, build, ["--ignored"])
+    lines = (place.REPOSITORY / "broker" / "tests" / "stories" / "without_rabbitmq.txt").read_text().splitlines()
+    without_rabbitmq = [f"--skip={line}" for line in lines if line and not line.startswith("#")]
+    return (
+        _test("stories", rabbit, build, ["--test-threads=1", *without_rabbitmq])
+        # Those filters would also match ignored stories, which all use RabbitMQ.
+        or _test("stories", rabbit, build, ["--test-threads=1", "--ignored", f"--skip={TIMED}"])
+        or _test("heap", rabbit, build, ["--ignored"])
+    )
 
 
 def attack(rabbit):
@@ -38,29 +38,33 @@ def attack(rabbit):
     return _test("hostile", rabbit, build, ["amqp"], folders)
 
 
+def variables(rabbit: RabbitMq) -> dict[str, str]:
+    """Returns the environment that makes the broker's tests use this node."""
+    return {
+        "STOMP_BROKER_AMQP": f"amqp://guest:guest@127.0.0.1:{rabbit.amqp}/%2f",
+        "STOMP_BROKER_RABBITMQCTL": rabbit.control,
+    }
+
+
 def _test(target, rabbit, build, options, folders=None):
     command = [
         "cargo", "test", "--locked", "--manifest-path", place.REPOSITORY / "Cargo.toml",
         "--test", target, *build,
     ]
-    env = {
-        "STOMP_BROKER_AMQP": f"amqp://guest:guest@127.0.0.1:{rabbit.amqp}/%2f",
-        "STOMP_BROKER_RABBITMQCTL": rabbit.control,
-        **(folders or {}),
-    }
+    env = {**variables(rabbit), **(folders or {})}
     # A build that takes long is not to leave a test that hangs all the more time.
-    status, _, err = output_of([*command, "--no-run"], env, BUILD_TIMEOUT)
+    status, _, err = output_of([*command, "--no-run"], env, TIMEOUT)
     if status != 0:
-        return _failure(status, err, BUILD_TIMEOUT)
+        return _failure(status, err)
     status, out, err = output_of([*command, "--", *options], env, TIMEOUT)
     for line in err.splitlines():
         if line.startswith("note: repeating"):
             print(line, flush=True)
-    return None if status == 0 else _failure(status, out, TIMEOUT)
+    return None if status == 0 else _failure(status, out)
 
 
-def _failure(status, output, timeout):
-    late = f"\nnot done after {timeout} s" if status is None else ""
+def _failure(status, output):
+    late = f"\nnot done after {TIMEOUT} s" if status is None else ""
     # With a backtrace, the tail would not include the panic's message.
     failures = output.partition("\nfailures:\n")[2]
     return (failures or output[-TAIL:]) + late
