@@ -94,8 +94,8 @@ impl OutgoingMessage {
             request = request.header("destination-type", routing_type);
         }
         let persistent = self.header("persistent");
-        // Unlike the core, this also covers an unidentified server and a copy. It precedes the caller's
-        // headers, because RabbitMQ lets only a later `durable` override it.
+        // Unlike the core, this also covers an unidentified server and a relayed frame. It precedes the
+        // caller's headers, because RabbitMQ lets only a later `durable` override it.
         if persistent.is_none() {
             request = request.header("persistent", "true");
         }

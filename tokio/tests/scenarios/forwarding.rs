@@ -8,6 +8,9 @@ use stomp_tokio::{AckMode, Client, Message, Send, SendError, Undeliverable};
 
 use crate::peer::{Connection, config, header, start, within_a_second};
 
+/// The core's list of omitted headers, with its documentation.
+const FORWARDING_SOURCE: &str = include_str!("../../../src/client/forwarding.rs");
+
 /// A session that has received one message.
 struct Session {
     client: Client,
@@ -82,7 +85,7 @@ async fn headers_of_the_session_the_queue_and_the_delivery_are_omitted_and_docum
     for name in OMITTED.split(' ').chain(arguments.iter().map(String::as_str)) {
         let mut session = Session::receive(&format!("{name}:true\na:1\n{name}:2\n"), "").await;
         assert_eq!(session.forwarded().await, "a:1\n\n", "{name}");
-        assert!(include_str!("../../src/client/send.rs").contains(&format!("`{name}`")), "{name}");
+        assert!(FORWARDING_SOURCE.contains(&format!("`{name}`")), "{name}");
     }
 }
 
@@ -120,10 +123,13 @@ fn argument_names(source: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn queue_arguments_are_those_of_the_core() {
-    let of_core = argument_names(include_str!("../../../src/destination/queue.rs"));
-    assert!(of_core.contains("x-queue-type") && of_core.contains("x-message-ttl"), "{of_core:?}");
-    assert_eq!(argument_names(include_str!("../../src/client/draft.rs")), of_core);
+fn omitted_queue_arguments_are_those_of_the_planner() {
+    let of_planner = argument_names(include_str!("../../../src/destination/queue.rs"));
+    assert!(
+        of_planner.contains("x-queue-type") && of_planner.contains("x-message-ttl"),
+        "{of_planner:?}"
+    );
+    assert_eq!(argument_names(FORWARDING_SOURCE), of_planner);
 }
 
 #[tokio::test(start_paused = true)]
