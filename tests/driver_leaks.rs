@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use stomp_proto::Session;
-use stomp_proto::blocking::Driver;
+use stomp_proto::blocking::{Driver, Waker};
 use stomp_proto::codec::Limits;
 use stomp_proto::server::ConnectResponse;
 use stomp_proto::{
@@ -36,6 +36,8 @@ fn driver_finishes_however_the_peer_closes() {
     writing_to_a_closed_socket_raises_no_signal();
     both_ends_end_cleanly();
     parts_keep_the_connection_open();
+    // A waker must not keep a connection's thread or socket alive.
+    let _waker = reconnects_release_their_connections();
     // Other systems may discard unread input when the connection is reset.
     if cfg!(target_os = "linux") {
         error_frame_is_reported_after_a_failed_write();
@@ -124,6 +126,43 @@ fn parts_keep_the_connection_open() {
     far.write_all(b"ERROR\n\n\0").unwrap();
     let event = driver.next_event();
     assert_matches!(event, Some(client::Event::Closed(CloseReason::Error { .. })));
+}
+
+/// Replaces connections that are open or have ended, and has some calls refused. Returns a waker of the
+/// dropped driver.
+fn reconnects_release_their_connections() -> Waker {
+    let (mut driver, far) = connected_client();
+    let mut kept_open = vec![far];
+    for has_stream in [false, true] {
+        let reconnect = |driver: &mut Driver<Client>, config, socket| {
+            if has_stream {
+                driver.reconnect_with_stream(config, socket, Ok, |_| {})
+            } else {
+                driver.reconnect(config, socket)
+            }
+        };
+        for how in CLOSE_KINDS {
+            let (near, far) = sockets();
+            let invalid = ClientConfig::new("h").header("host", "other");
+            assert!(reconnect(&mut driver, invalid, near).is_err());
+            kept_open.push(far);
+
+            let (near, mut far) = sockets();
+            reconnect(&mut driver, ClientConfig::new("h"), near).unwrap();
+            driver.flush().unwrap();
+            play(&mut far, SessionStage::Connected).unwrap();
+            assert_matches!(driver.next_event(), Some(client::Event::Connected(_)));
+            // This leaves the driver's thread waiting for input.
+            let _ = driver.next_event_timeout(Duration::from_millis(5));
+            kept_open.extend(close_as(far, how).unwrap());
+        }
+    }
+    let waker = driver.waker();
+    drop(driver);
+    for socket in &mut kept_open {
+        assert_ended(socket);
+    }
+    waker
 }
 
 fn connected_client() -> (Driver<Client>, TcpStream) {

@@ -6,6 +6,7 @@ mod broker;
 mod broker_example;
 mod examples;
 mod loopback;
+mod reconnecting;
 
 use core::time::Duration;
 use std::panic;
