@@ -38,6 +38,7 @@ mod artemis_window;
 mod blocking;
 mod bursts;
 mod cluster;
+mod core_forwarding;
 mod crashes;
 mod delivery_limits;
 mod denied_queues;

@@ -1,0 +1,231 @@
+//! The sans-IO client's `forward` and `relay` on real brokers, and from one broker to another.
+
+use core::assert_matches;
+use std::net::TcpStream;
+use std::time::Instant;
+
+use stomp_proto::blocking::Driver;
+use stomp_proto::client::{Event, Message, SendRequest, SubscribeRequest};
+use stomp_proto::{AckMode, Client, ClientConfig, Limits, Version};
+use stomp_test::HANG_TIMEOUT;
+
+use crate::server::socket_address;
+
+const RABBITMQ: &str = "STOMP_RABBITMQ";
+/// An acceptor of Artemis with the prefixes `/queue/` and `/topic/`.
+const PREFIXED: &str = "STOMP_ARTEMIS";
+/// An acceptor of Artemis without prefixes.
+const STOCK: &str = "STOMP_ARTEMIS_MULTICAST";
+
+const BODIES: [&str; 10] = ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"];
+/// The body of the message that marks the end of a queue.
+const MARKER: &str = "marker";
+
+/// A session with the broker that an environment variable names.
+struct Session(Driver<Client>);
+
+impl Session {
+    fn connect(broker: &str) -> Self {
+        Self::with_version(broker, Version::V1_2)
+    }
+
+    fn with_version(broker: &str, version: Version) -> Self {
+        let socket = TcpStream::connect(socket_address(&std::env::var(broker).unwrap())).unwrap();
+        let limits = Limits {
+            connect_timeout: HANG_TIMEOUT,
+            disconnect_timeout: HANG_TIMEOUT,
+            ..Limits::CLIENT
+        };
+        let config = ClientConfig::new("/").login("guest").passcode("guest");
+        let client = Client::new(config.versions(version).limits(limits), Instant::now()).unwrap();
+        let mut session = Self(Driver::new(client, socket).unwrap());
+        assert_matches!(session.event(), Event::Connected(_));
+        session
+    }
+
+    /// Returns once the broker has confirmed the subscription.
+    fn with_topic(broker: &str, topic: &str) -> Self {
+        let mut session = Self::connect(broker);
+        let receipt = session.0.session().next_receipt();
+        let request = SubscribeRequest::new(topic, AckMode::Auto).receipt(receipt);
+        session.0.session().subscribe(&request).unwrap();
+        assert_eq!(session.event(), Event::Receipt(receipt));
+        session
+    }
+
+    fn event(&mut self) -> Event {
+        self.0.next_event_timeout(HANG_TIMEOUT).expect("an event is missing")
+    }
+
+    /// Returns once the broker has confirmed the message.
+    fn send(&mut self, request: SendRequest<'_>) {
+        let receipt = self.0.session().next_receipt();
+        self.0.session().send(&request.receipt(receipt)).unwrap();
+        assert_eq!(self.event(), Event::Receipt(receipt));
+    }
+
+    /// Waits for a message, and acknowledges it.
+    fn take(&mut self) -> Message {
+        let message = match self.event() {
+            Event::Message(message) => message,
+            other => panic!("a message is missing: {other:?}"),
+        };
+        if let Some(token) = message.token() {
+            self.0.session().ack(&token).unwrap();
+        }
+        message
+    }
+
+    fn disconnect(mut self) {
+        self.0.session().disconnect(Instant::now()).unwrap();
+        while self.0.next_event().is_some() {}
+    }
+}
+
+fn unique(prefix: &str) -> String {
+    format!("{prefix}contract-{:x}", fastrand::u64(..))
+}
+
+/// Where the original messages come from.
+#[derive(Clone, Copy, PartialEq)]
+enum Source {
+    Queue,
+    /// A queue whose messages are not persistent.
+    Transient,
+    Topic,
+}
+
+/// Sends [`BODIES`] through a broker, and returns them as received messages.
+fn originals(broker: &str, source: Source) -> [Message; 10] {
+    let name = unique(if source == Source::Topic { "/topic/" } else { "/queue/" });
+    let subscriber = (source == Source::Topic).then(|| Session::with_topic(broker, &name));
+    let mut sender = Session::connect(broker);
+    for body in BODIES {
+        let mut request = SendRequest::new(&name).body(body);
+        if source == Source::Transient {
+            request = request.remove_header("persistent");
+        }
+        sender.send(request);
+    }
+    sender.disconnect();
+    let mut reader = subscriber.unwrap_or_else(|| {
+        let mut reader = Session::connect(broker);
+        reader.0.session().subscribe(&SubscribeRequest::queue(&name)).unwrap();
+        reader
+    });
+    let messages = BODIES.map(|_| reader.take());
+    reader.disconnect();
+    messages
+}
+
+/// Forwards messages to a queue that nobody has read, and disconnects, which deletes an exclusive queue.
+fn forward_all(mut writer: Session, queue: &str, messages: &[Message]) {
+    for message in messages {
+        writer.send(SendRequest::forward(queue, message));
+    }
+    writer.disconnect();
+}
+
+/// Checks that a queue holds exactly [`BODIES`]. The ANYCAST headers are for a name without `/queue/`.
+#[track_caller]
+fn assert_holds_all(broker: &str, queue: &str) {
+    let mut reader = Session::connect(broker);
+    reader.send(SendRequest::new(queue).header("destination-type", "ANYCAST").body(MARKER));
+    let request = SubscribeRequest::queue(queue).header("subscription-type", "ANYCAST");
+    reader.0.session().subscribe(&request).unwrap();
+    let bodies = core::iter::repeat_with(|| reader.take().body().clone());
+    let stored = Vec::from_iter(bodies.take_while(|body| body != MARKER));
+    reader.disconnect();
+    assert_eq!(stored, BODIES, "{queue} on {broker}");
+}
+
+/// Checks that each of two new subscribers gets every message. A queue would divide them.
+#[track_caller]
+fn assert_is_topic(broker: &str, topic: &str) {
+    let mut readers = [(); 2].map(|()| Session::with_topic(broker, topic));
+    let mut sender = Session::connect(broker);
+    for body in BODIES {
+        sender.send(SendRequest::new(topic).body(body));
+    }
+    for reader in &mut readers {
+        for body in BODIES {
+            assert_eq!(reader.take().body(), body, "{topic} on {broker}");
+        }
+    }
+    sender.disconnect();
+    readers.into_iter().for_each(Session::disconnect);
+}
+
+#[track_caller]
+fn assert_copies_are_stored(from: &str, source: Source, to: &str) {
+    let queue = unique("/queue/");
+    let messages = originals(from, source);
+    forward_all(Session::connect(to), &queue, &messages);
+    assert_holds_all(to, &queue);
+}
+
+/// RabbitMQ is the control, because it has no routing types.
+#[test]
+#[ignore = "needs STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST and STOMP_RABBITMQ"]
+fn copy_of_a_queues_message_leaves_a_topic_a_topic() {
+    for broker in [STOCK, PREFIXED, RABBITMQ] {
+        let [order, ..] = originals(broker, Source::Queue);
+        let [forwarded_to, relayed_to] = [(); 2].map(|()| unique("/topic/"));
+        let mut writer = Session::connect(broker);
+        writer.send(SendRequest::forward(&forwarded_to, &order));
+        writer.send(SendRequest::relay(order.as_frame()).destination(&relayed_to));
+        writer.disconnect();
+        assert_is_topic(broker, &forwarded_to);
+        assert_is_topic(broker, &relayed_to);
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS and STOMP_ARTEMIS_MULTICAST"]
+fn copies_from_a_topic_reach_a_new_artemis_queue() {
+    assert_copies_are_stored(STOCK, Source::Topic, STOCK);
+    assert_copies_are_stored(PREFIXED, Source::Topic, PREFIXED);
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS_MULTICAST and STOMP_RABBITMQ"]
+fn copies_from_another_broker_reach_a_new_artemis_queue() {
+    assert_copies_are_stored(RABBITMQ, Source::Queue, STOCK);
+}
+
+/// In the last two cases the client adds no type, so the copy needs that of the original.
+#[test]
+#[ignore = "needs STOMP_ARTEMIS_MULTICAST"]
+fn copies_from_an_artemis_queue_reach_a_new_one_in_any_version_and_under_any_name() {
+    let messages = originals(STOCK, Source::Queue);
+    for (prefix, version) in
+        [("/queue/", Version::V1_2), ("/queue/", Version::V1_0), ("shop/", Version::V1_2)]
+    {
+        let queue = unique(prefix);
+        forward_all(Session::with_version(STOCK, version), &queue, &messages);
+        assert_holds_all(STOCK, &queue);
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS_MULTICAST and STOMP_RABBITMQ"]
+fn transient_and_persistent_messages_from_artemis_are_stored_on_rabbitmq() {
+    assert_copies_are_stored(STOCK, Source::Transient, RABBITMQ);
+    assert_copies_are_stored(STOCK, Source::Queue, RABBITMQ);
+}
+
+/// The guide's advice for the names that JMS uses.
+#[test]
+#[ignore = "needs STOMP_ARTEMIS_MULTICAST"]
+fn name_without_a_prefix_works_with_its_type_set_or_removed_by_hand() {
+    let [queue, topic] = [(); 2].map(|()| unique(""));
+    let [order, ..] = originals(STOCK, Source::Queue);
+    let mut writer = Session::connect(STOCK);
+    for body in BODIES {
+        writer.send(SendRequest::new(&queue).header("destination-type", "ANYCAST").body(body));
+    }
+    writer.send(SendRequest::forward(&topic, &order).remove_header("destination-type"));
+    writer.disconnect();
+    assert_holds_all(STOCK, &queue);
+    assert_is_topic(STOCK, &topic);
+}
