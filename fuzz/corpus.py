@@ -64,7 +64,7 @@ def generated(target: str) -> list[bytes]:
         return [bytes([version]).ljust(SCRIPT_LEN, b"\0") + data for data in frames for version in range(4)]
     if target == "round_trip":
         return [bytes([version]) + data for data in frames for version in range(3)]
-    if target == "relay":
+    if target in ("relay", "forward"):
         return [noise(SCRIPT_LEN) + data for data in frames]
     if target in ("server", "client"):
         incoming = sorted(streams["c2s" if target == "server" else "s2c"])

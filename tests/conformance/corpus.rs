@@ -50,6 +50,7 @@ replay!(
     client,
     decode,
     destination,
+    forward,
     pair,
     relay,
     round_trip,

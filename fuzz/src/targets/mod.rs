@@ -4,6 +4,7 @@ pub mod builder;
 pub mod client;
 pub mod decode;
 pub mod destination;
+pub mod forward;
 pub mod pair;
 pub mod relay;
 pub mod round_trip;

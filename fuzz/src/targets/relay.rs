@@ -57,9 +57,17 @@ pub fn run(input: &[u8]) {
     };
     let writer = choices.pick(Writer::ALL);
     check_subscribe(&frame, &edits, &received.edited(&OWNED_IN_SUBSCRIBE, &edits), writer);
-    let model = received.edited(&OWNED, &edits);
-    check_send(&frame, &edits, &model, writer);
-    check_message(&frame, &edits, &late, model, writer);
+    let mut sent = received.clone();
+    if frame.command() == Command::Message && redirects_to_topic(&edits) {
+        sent.headers.retain(|header| *header != ("destination-type", "ANYCAST"));
+    }
+    check_send(&frame, &edits, &sent.edited(&OWNED, &edits), writer);
+    check_message(&frame, &edits, &late, received.edited(&OWNED, &edits), writer);
+}
+
+fn redirects_to_topic(edits: &[Edit<'_>]) -> bool {
+    let last = edits.iter().rfind(|edit| matches!(edit, Edit::Destination(_)));
+    matches!(last, Some(Edit::Destination(destination)) if destination.starts_with("/topic/"))
 }
 
 #[derive(Debug)]
