@@ -69,7 +69,7 @@ impl<'a> SubscribeRequest<'a> {
         }
     }
 
-    /// Creates a request that forwards the destination, ack mode and headers of a SUBSCRIBE, such
+    /// Creates a request that passes on the destination, ack mode and headers of a SUBSCRIBE, such
     /// as [`SubscribeFrame::as_frame`](crate::server::SubscribeFrame::as_frame).
     ///
     /// `id` and `receipt` belong to the frame's own session and are omitted, so give a durable
@@ -111,6 +111,10 @@ impl<'a> SubscribeRequest<'a> {
     ///
     /// A larger prefetch is faster, and a smaller one leaves more messages to other subscribers. It
     /// provides no flow control in `auto` mode.
+    ///
+    /// Artemis delivers fewer than `count` messages if they exceed 1 KiB each, including their headers.
+    /// So if you acknowledge in batches, also finish a partial batch after a timeout, or the
+    /// subscription stalls.
     ///
     /// Each [broker](super::BrokerKind) has its own header. The client's replace
     /// [relayed](Self::relay) ones, but not one that you have set or removed.
