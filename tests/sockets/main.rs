@@ -6,6 +6,7 @@ mod broker;
 mod broker_example;
 mod examples;
 mod loopback;
+mod reconnecting;
 
 use std::panic;
 use std::sync::mpsc::{self, RecvTimeoutError};
