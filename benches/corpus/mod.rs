@@ -56,10 +56,16 @@ pub(crate) fn small_with_crlf() -> Vec<u8> {
     String::from_utf8_lossy(SMALL).replace('\n', "\r\n").into_bytes()
 }
 
-/// Returns [`SEND`] with a `created` header, whose value is written as it is given.
-pub(crate) fn send_created_at(time: &str) -> Vec<u8> {
-    let lines = format!("created:{time}\nreceipt:");
+/// Returns [`SEND`] with another header, whose value is written as it is given.
+pub(crate) fn send_with_header(name: &str, value: &str) -> Vec<u8> {
+    let lines = format!("{name}:{value}\nreceipt:");
     String::from_utf8_lossy(SEND).replace("receipt:", &lines).into_bytes()
+}
+
+/// Returns an escaped stack trace of 11 lines, as Java consumers add to a dead letter.
+pub(crate) fn stack_trace() -> String {
+    let call = "\\n\tat com.example.orders.OrderService.charge(OrderService.java\\c117)";
+    format!("java.lang.IllegalStateException\\c card declined{}", call.repeat(10))
 }
 
 /// The same notice in three languages. German is mostly ASCII, and Russian has two bytes per letter.

@@ -49,14 +49,21 @@ pub(crate) fn jobs(runner: &mut impl Runner) {
         ("server/relay/timestamp-without-colons", Some("2026-03-14T09_26_53Z")),
     ] {
         runner.job(name, 1, || {
-            relay_one(time.map_or(corpus::SEND.to_vec(), corpus::send_created_at))
+            relay_one(match time {
+                Some(time) => corpus::send_with_header("created", time),
+                None => corpus::SEND.to_vec(),
+            })
         });
     }
+    runner.job("server/relay/stack-trace", 1, || {
+        relay_one(corpus::send_with_header("x-exception-stacktrace", &corpus::stack_trace()))
+    });
     for (language, sentence) in corpus::TEXTS {
         runner.job(&format!("server/relay/{language}-text"), 1, || {
             relay_one(corpus::send_with_body(&corpus::text_body(sentence)))
         });
     }
+    runner.job("server/send-in-transaction", BATCH, commit_sends);
     runner.job("server/deliver-binary", 1, || deliver_body(corpus::binary_body().into()));
     runner.job("server/fan-out-1000", 1000, || fan_out(1000));
     for count in [1000, 100_000] {
@@ -149,6 +156,22 @@ fn relay_one(send: Vec<u8>) -> impl FnMut() {
     move || {
         relay(&mut from, &mut to, subscription, black_box(&send), &mut out);
         black_box(&out);
+    }
+}
+
+/// Receives a transaction of [`BATCH`] SENDs, and its COMMIT.
+fn commit_sends() -> impl FnMut() {
+    let (mut server, _) = subscribed(AckMode::Auto);
+    let send = corpus::send_with_header("transaction", "t");
+    move || {
+        server.receive(b"BEGIN\ntransaction:t\n\n\0");
+        for _ in 0..BATCH {
+            server.receive(black_box(&send));
+            assert!(server.poll_event(Duration::ZERO).is_none());
+        }
+        server.receive(b"COMMIT\ntransaction:t\n\n\0");
+        assert_matches!(server.poll_event(Duration::ZERO), Some(Event::Commit { .. }));
+        drain(&mut server);
     }
 }
 
