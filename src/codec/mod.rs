@@ -83,7 +83,7 @@ pub use decoder::{Decoder, Item};
 pub(crate) use encoder::write_head;
 pub use encoder::{ContentLength, FrameWriter, encode};
 pub use error::{DecodeError, DecodeErrorKind, EncodeError, Position};
-pub(crate) use head_writer::{HeadWriter, append_escaped, put_decimal};
+pub(crate) use head_writer::{HeadWriter, append_escaped, is_fully_escaped, put_decimal};
 pub use limits::Limits;
 pub(crate) use scanner::{DecodingFailed, Layout};
 pub use scanner::{Scanner, Step};

@@ -5,7 +5,8 @@ use alloc::string::String;
 use proptest::prelude::*;
 
 use super::*;
-use crate::codec::{Decoder, DecoderConfig, Item};
+use crate::codec::{Decoder, DecoderConfig, Item, MalformedHeader};
+use crate::frame::HeaderEncoding;
 
 /// Returns a version's encoded headers as text, and the number of omitted headers.
 fn tail(delivery: &Delivery, version: Version) -> (String, usize) {
@@ -164,7 +165,70 @@ fn any_headers() -> impl Strategy<Value = Vec<(String, String)>> {
     proptest::collection::vec((name, value), 0..4)
 }
 
+/// Header lines as a peer may spell them: with escapes, without those that it should have used, or
+/// malformed.
+fn any_lines() -> impl Strategy<Value = String> {
+    const TIDY: &str = r"[kn]:([cnré]|\\[c\\]){0,12}\n";
+    const ESCAPED: &str = r"[kn](\\[cnr\\])?:[ \t]?([cnr]|\\[cnr\\]){0,12}\r?\n";
+    const ANY: &str = r"[kn\\\r]{0,2}:[cnr :\t\r\\]{0,8}\r?\n";
+    let line = prop_oneof![3 => TIDY, 2 => ESCAPED, 1 => ANY];
+    proptest::collection::vec(line, 0..4).prop_map(|lines| lines.concat())
+}
+
+fn decoded(text: &str, version: Option<Version>) -> Frame {
+    let malformed_header = MalformedHeader::Keep;
+    let mut decoder = Decoder::new(DecoderConfig { malformed_header, ..DecoderConfig::default() });
+    if let Some(version) = version {
+        decoder.set_version(version);
+    }
+    decoder.push(text.as_bytes());
+    let Ok(Some(Item::Frame(frame))) = decoder.next_item() else { panic!("no frame") };
+    frame
+}
+
+/// Asserts that every version gets what unescaping the frame's headers and writing them gives. The
+/// first must be `destination:/q`.
+fn assert_relayed_as_written(frame: &Frame) {
+    let headers = frame.headers().iter().skip(1);
+    let headers: Vec<_> =
+        headers.map(|header| (header.name().into(), header.value().into())).collect();
+    let delivery = Delivery::relay_frame(frame).build();
+    for version in Version::ALL {
+        assert_eq!(tail(&delivery, version), written(&headers, version), "to {version}");
+    }
+}
+
+#[test]
+fn escaped_destination_is_relayed_to_the_versions_that_can_represent_it() {
+    for (received, expected) in [
+        (r"a\cb\\n", [Some(r"a:b\n"), Some(r"a\cb\\n"), Some(r"a\cb\\n")]),
+        (r"a\nb", [None, Some(r"a\nb"), Some(r"a\nb")]),
+        (r"a\rb", [None, None, Some(r"a\rb")]),
+    ] {
+        let send = alloc::format!("SEND\ndestination:{received}\n\n\0");
+        let delivery = Delivery::relay_frame(&decoded(&send, Some(Version::V1_2))).build();
+        for (version, expected) in Version::ALL.into_iter().zip(expected) {
+            let head = delivery.tail(version).is_ok().then(|| tail(&delivery, version).0);
+            assert_eq!(head, expected.map(|value| alloc::format!("destination:{value}\n\n")));
+        }
+    }
+}
+
 proptest! {
+    #[test]
+    fn relayed_lines_equal_unescaping_and_escaping_them(lines in any_lines()) {
+        let send = alloc::format!("SEND\ndestination:/q\n{lines}\n\0");
+        for sender in Version::ALL {
+            assert_relayed_as_written(&decoded(&send, Some(sender)));
+        }
+        // A client does this with an ERROR before CONNECTED, whose escapes nothing has checked.
+        for escapes in [EscapeRules::V1_1, EscapeRules::V1_2] {
+            let mut frame = decoded(&send, None);
+            frame.reread(HeaderEncoding::Escaped(escapes));
+            assert_relayed_as_written(&frame);
+        }
+    }
+
     #[test]
     fn a_subscriber_reads_the_first_value_or_none(
         headers in proptest::collection::vec(("[ab]", "[ \r\n\0]?[xy]"), 0..6),
@@ -205,16 +269,10 @@ proptest! {
     #[test]
     fn a_relayed_frame_gets_what_the_head_writer_writes(headers in any_headers()) {
         for sender in Version::ALL {
-            let mut decoder = Decoder::with_version(DecoderConfig::default(), sender);
-            decoder.push(alloc::format!("SEND\n{}\0", written(&headers, sender).0).as_bytes());
-            let Ok(Some(Item::Frame(send))) = decoder.next_item() else { panic!("no SEND") };
-            let received = send.headers().iter().skip(1);
-            let received: Vec<_> =
-                received.map(|header| (header.name().into(), header.value().into())).collect();
-            let delivery = Delivery::relay_frame(&send).build();
-            for version in Version::ALL {
-                prop_assert_eq!(tail(&delivery, version), written(&received, version));
-            }
+            let send = alloc::format!("SEND\n{}\0", written(&headers, sender).0);
+            let send = decoded(&send, Some(sender));
+            prop_assert_eq!(send.malformed_headers().count(), 0);
+            assert_relayed_as_written(&send);
         }
     }
 }
