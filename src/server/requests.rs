@@ -15,7 +15,7 @@ use super::response::{OnConfirm, Responder};
 use super::server::Server;
 use super::state::SessionState;
 use super::subscriptions::{SubscriptionId, WireId};
-use super::transactions::BufferedFrame;
+use super::transactions::{BufferedAck, BufferedFrame, CommittedFrame, decode_again};
 use crate::codec::HeadWriter;
 use crate::frame::{AckMode, Command, Frame, Header, SharedStr, name};
 use crate::session::{
@@ -129,10 +129,8 @@ impl<I: Instant, T> Server<I, T> {
             }
             Command::Disconnect => {
                 // STOMP 1.2, "BEGIN": open transactions are aborted.
-                for frame in self.transactions.end_all() {
-                    if let BufferedFrame::Acknowledge(_, hold) = frame {
-                        self.deliveries.abort(hold);
-                    }
+                for ack in self.transactions.end_all().filter_map(|frame| frame.ack) {
+                    self.deliveries.abort(ack.hold);
                 }
                 self.state = SessionState::Disconnecting(version);
                 self.connection.ignore_input();
@@ -154,7 +152,7 @@ impl<I: Instant, T> Server<I, T> {
             return Ok(Some(Accepted::Send));
         };
         self.transactions.check_capacity(&transaction, frame.bytes(), self.connection.limits())?;
-        self.transactions.buffer(&transaction, BufferedFrame::Send(frame.to_compact()));
+        self.transactions.buffer(&transaction, BufferedFrame::new(frame, None));
         Ok(None)
     }
 
@@ -281,8 +279,8 @@ impl<I: Instant, T> Server<I, T> {
         self.transactions.check_capacity(&transaction, frame.bytes(), self.connection.limits())?;
         let (Receiver { subscription, scope, .. }, hold) =
             self.deliveries.hold(named, number).ok_or(ProtocolError::UnknownDelivery)?;
-        let frame = AckFrame::new(frame.to_compact(), subscription, scope);
-        self.transactions.buffer(&transaction, BufferedFrame::Acknowledge(frame, hold));
+        let ack = BufferedAck { subscription, scope, hold };
+        self.transactions.buffer(&transaction, BufferedFrame::new(frame, Some(ack)));
         Ok(None)
     }
 
@@ -318,12 +316,18 @@ impl<I: Instant, T> Server<I, T> {
     fn commit(&mut self, frame: &Frame) -> RequestResult<T> {
         let transaction = required(frame, name::TRANSACTION)?;
         let frames = self.transactions.end(&transaction)?;
+        // Every frame is decoded before any delivery is settled. A failure then ends the session
+        // with nothing applied, and `Event::Closed` returns the held deliveries.
+        let decoded = decode_again(frames, &self.connection.inbox.decoder);
+        debug_assert!(decoded.is_ok(), "the rules that accepted these frames cannot change");
+        let frames = decoded?;
         let mut operations = Vec::with_capacity(frames.len());
-        for frame in frames {
-            operations.push(match frame {
-                BufferedFrame::Send(frame) => TransactionOperation::Send(SendFrame { frame }),
-                BufferedFrame::Acknowledge(frame, hold) => {
-                    let deliveries = self.deliveries.settle_held(hold);
+        for CommittedFrame { frame, ack } in frames {
+            operations.push(match ack {
+                None => TransactionOperation::Send(SendFrame { frame }),
+                Some(ack) => {
+                    let frame = AckFrame::new(frame, ack.subscription, ack.scope);
+                    let deliveries = self.deliveries.settle_held(ack.hold);
                     self.forget_finished(frame.subscription);
                     match frame.frame.command() {
                         Command::Ack => TransactionOperation::Ack { frame, deliveries },
@@ -336,9 +340,8 @@ impl<I: Instant, T> Server<I, T> {
     }
 
     fn abort(&mut self, frames: Vec<BufferedFrame>) {
-        for frame in frames {
-            let BufferedFrame::Acknowledge(ack, hold) = frame else { continue };
-            self.deliveries.abort(hold);
+        for ack in frames.into_iter().filter_map(|frame| frame.ack) {
+            self.deliveries.abort(ack.hold);
             if self.subscriptions.take_released(ack.subscription) {
                 self.releasable.push_back(ack.subscription);
             }

@@ -12,4 +12,5 @@ mod sensor;
 mod server_tables;
 mod sessions;
 mod subscriptions;
+mod transactions;
 mod worst_case;

@@ -5,6 +5,7 @@
 mod acknowledgements;
 mod blank_bodies;
 mod clock;
+mod committed_frames;
 mod counts;
 mod deliveries;
 mod dialects;
