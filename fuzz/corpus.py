@@ -68,7 +68,7 @@ def generated(target: str) -> list[bytes]:
         return [noise(SCRIPT_LEN) + data for data in frames]
     if target in ("server", "client"):
         incoming = sorted(streams["c2s" if target == "server" else "s2c"])
-        scenes = scenarios.CLIENTS if target == "server" else scenarios.brokers()
+        scenes = scenarios.CLIENTS + scenarios.TRANSACTIONS if target == "server" else scenarios.brokers()
         # One more byte comes first, whose bits switch rare settings on.
         plain = [bytes(1 + SCRIPT_LEN) + data for data in incoming]
         # A scenario needs the right calls at the right time, so it gets many scripts.

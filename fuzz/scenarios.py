@@ -19,6 +19,18 @@ CLIENTS = [
     + b"UNSUBSCRIBE\ndestination:/a\n\n\0ACK\nid:a1-0\n\n\0UNSUBSCRIBE\ndestination:/a\n\n\0"
 ]
 
+# Transactions whose frames have unusual spellings, because COMMIT decodes them again.
+TRANSACTIONS = [
+    b"CONNECT\naccept-version:%s\nhost:h\n\n\0" % version
+    + b"SUBSCRIBE\nid:0\ndestination:/a\nack:client\n\n\0BEGIN\ntransaction:t\n\n\0"
+    + b"SEND\r\ndestination:/a\r\ntransaction:t\r\nk: a\\cb:\xc3\xa9\r\n\r\nx\0"
+    + b"SEND\ndestination:/a\ntransaction:t\ncontent-length:3\ncontent-length:3\n\na\0b\0"
+    + PAUSE
+    + b"ACK\nid:a1-0\nsubscription:0\nmessage-id:1-0\ncontent-length:3\ntransaction:t\n\n\0"
+    + b"COMMIT\ntransaction:t\n\n\0"
+    for version in (b"1.0", b"1.1", b"1.2")
+]
+
 PLANNER_SESSIONS = [
     b"B\tdestination:/topic/a\tid:1\tdurable:true\tauto-delete:false\nU\tid:1\tdurable:true\nU\tid:1",
     b"B\tdestination:/queue/a\tauto-delete:true\nU\tdestination:/queue/a\tdurable:true\nU\tdestination:/queue/a",
