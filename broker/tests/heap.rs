@@ -9,6 +9,7 @@
 mod markdown;
 
 use core::alloc::{GlobalAlloc, Layout};
+use core::fmt::Write;
 use core::sync::atomic::AtomicUsize;
 use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
@@ -62,8 +63,8 @@ struct Usage {
     total: usize,
 }
 
-/// Sends `frames` to a new broker, and commits the transaction `0`. That must succeed, unless it sends
-/// to [`MISSING`].
+/// Sends `frames` to a new broker, commits the transaction `0`, and disconnects. The COMMIT must
+/// succeed, unless it sends to [`MISSING`].
 fn commit(backend: impl Backend, max_frames: usize, frames: &str) -> Usage {
     Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
         let address = Address { protocol: Protocol::Tcp, address: "127.0.0.1:0".into() };
@@ -81,8 +82,13 @@ fn commit(backend: impl Backend, max_frames: usize, frames: &str) -> Usage {
         TOTAL.store(0, Relaxed);
         stream.write_all(frames.as_bytes()).await.unwrap();
         stream.write_all(b"COMMIT\ntransaction:0\nreceipt:r\n\n\0").await.unwrap();
-        let is_refused = frames.contains(MISSING);
-        expect(&mut stream, if is_refused { "not_found" } else { "RECEIPT" }).await;
+        if frames.contains(MISSING) {
+            expect(&mut stream, "not_found").await;
+        } else {
+            expect(&mut stream, "RECEIPT").await;
+            stream.write_all(b"DISCONNECT\nreceipt:r\n\n\0").await.unwrap();
+            expect(&mut stream, "RECEIPT").await;
+        }
         let usage = Usage { peak: PEAK.load(Relaxed) - before, total: TOTAL.load(Relaxed) };
 
         // What this broker frees later would be subtracted from the next measurement.
@@ -116,8 +122,8 @@ fn ordinary_batch(count: usize) -> String {
 
 /// Uses up the limit in bytes with other transactions, which stay open, before `committed`.
 ///
-/// The shortest frames cost the most memory for their size. Each transaction has one more than a
-/// power of two, so half of its list is spare capacity.
+/// Until COMMIT, the shortest frames cost the most memory for their size. Each transaction has one
+/// more than a power of two, so half of its list is spare capacity.
 fn fill_before(committed: &str) -> String {
     const FRAMES: usize = 513;
     let mut frames = String::new();
@@ -132,11 +138,25 @@ fn fill_before(committed: &str) -> String {
     frames + committed
 }
 
-fn worst_case_in_memory(count: usize) -> String {
+fn shortest_frames(count: usize) -> String {
     fill_before(&(begin(0) + &send(0, "", 0).repeat(count)))
 }
 
-/// Converting a header for RabbitMQ costs even more, so each committed frame has as many as it may.
+/// Uses up the limit in bytes with the headers that cost the most once they are committed.
+///
+/// A CR makes a message store its headers once for each version, and two versions escape a colon with
+/// two bytes. A frame has 65 headers, so half of its list of them is spare capacity.
+fn worst_case_in_memory(count: usize) -> String {
+    let frame = |colons| {
+        let headers = format!("a:\\r\n{}c:{}\n", "b:\n".repeat(61), ":".repeat(colons));
+        send(0, &headers, 0)
+    };
+    let colons = LIMITS.max_transaction_len / count - frame(0).len();
+    begin(0) + &frame(colons).repeat(count)
+}
+
+/// Converting a header for RabbitMQ costs far more than its bytes, so each committed frame has as
+/// many as it may.
 ///
 /// The peak comes when all frames have been converted, before the first is published. Publishing them
 /// would take minutes in an unoptimised build, so RabbitMQ is made to refuse the first.
@@ -190,6 +210,28 @@ fn heap_in_memory_is_as_the_manual_states() {
 }
 
 #[test]
+fn shortest_frames_in_memory_are_as_the_manual_states() {
+    check_row("in memory, shortest frames", memory, shortest_frames);
+}
+
+/// A frame takes more memory once it is committed, so the COMMITs must not pile up.
+#[test]
+fn committing_all_transactions_at_once_takes_little_more_than_their_bytes() {
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut frames = String::new();
+    for transaction in 0..LIMITS.max_transactions {
+        frames += &(begin(transaction) + &send(transaction, "", 0).repeat(65));
+    }
+    for transaction in 1..LIMITS.max_transactions {
+        write!(frames, "COMMIT\ntransaction:{transaction:x}\n\n\0").unwrap();
+    }
+    let peak = commit(memory(), LIMITS.max_transaction_frames, &frames).peak;
+    println!("all transactions at once: {} KiB for {} KiB", peak >> 10, frames.len() >> 10);
+    assert!(peak < 3 * frames.len(), "{peak} bytes for {} bytes of frames", frames.len());
+}
+
+#[test]
+#[ignore = "takes a minute"]
 fn worst_case_in_memory_is_as_the_manual_states() {
     check_row("in memory, worst case", memory, worst_case_in_memory);
 }
