@@ -32,14 +32,15 @@ fn sent_headers(broker: BrokerKind, request: &SendRequest<'_>) -> String {
 fn copy_keeps_the_body_and_the_order_and_repeats_of_headers() {
     let message = received("b:1\nbroken\nurl:a\\cb\nb:2\nExpires:3\n", "job");
     let copy = SendRequest::forward("/queue/b", &message);
-    let expected = "SEND\ndestination:/queue/b\nb:1\nurl:a\\cb\nb:2\nExpires:3\n\njob\0";
+    let expected =
+        "SEND\ndestination:/queue/b\npersistent:true\nb:1\nurl:a\\cb\nb:2\nExpires:3\n\njob\0";
     assert_eq!(sent_frame(BrokerKind::Generic, &copy), expected);
 }
 
 #[test]
 fn copy_gets_what_a_new_message_gets() {
     let originals = ["", PERSISTENT, "persistent:false\n", MULTICAST];
-    for broker in KNOWN_BROKERS.into_iter().chain([BrokerKind::Generic]) {
+    for broker in KNOWN_BROKERS {
         for destination in ["/queue/b", "/queue/b::c", "/topic/b", "b"] {
             let expected = sent_headers(broker, &SendRequest::new(destination));
             for headers in originals {
@@ -56,6 +57,16 @@ fn copy_of_a_topics_message_is_anycast_for_an_artemis_queue() {
     let message = received(MULTICAST, "");
     let copy = SendRequest::forward("/queue/b", &message);
     assert_eq!(sent_headers(BrokerKind::Artemis, &copy), [PERSISTENT, ANYCAST].concat());
+}
+
+/// Artemis hides its name on STOMP 1.0, and would lose the copy at a restart.
+#[test]
+fn copy_is_persistent_on_an_unidentified_broker() {
+    for headers in ["", PERSISTENT, "persistent:false\n"] {
+        let message = received(headers, "");
+        let copy = SendRequest::forward("b", &message);
+        assert_eq!(sent_headers(BrokerKind::Generic, &copy), PERSISTENT);
+    }
 }
 
 /// With `persistent:false`, RabbitMQ declares a queue that it deletes when the sender disconnects.
@@ -91,7 +102,8 @@ fn type_is_copied_only_where_a_new_queue_can_need_it() {
     ] {
         let message = received(header, "");
         let copy = sent_headers(BrokerKind::Generic, &SendRequest::forward(destination, &message));
-        assert_eq!(copy, if is_copied { header } else { "" }, "{header:?} to {destination}");
+        let expected = [PERSISTENT, if is_copied { header } else { "" }].concat();
+        assert_eq!(copy, expected, "{header:?} to {destination}");
     }
 }
 
@@ -111,7 +123,7 @@ fn headers_of_the_session_the_queue_and_the_delivery_are_omitted() {
                    _AMQ_DUPL_ID:1\npriority:high\nreply-to:/reply-queue/\n";
     let message = received(&format!("{omitted}timestamp:1\n"), "");
     let copy = SendRequest::forward("/queue/b", &message);
-    assert_eq!(sent_headers(BrokerKind::Generic, &copy), "timestamp:1\n");
+    assert_eq!(sent_headers(BrokerKind::Generic, &copy), [PERSISTENT, "timestamp:1\n"].concat());
     let kept = forwarded_headers(message.as_frame(), "/queue/b").map(frame::Header::name);
     assert_eq!(Vec::from_iter(kept), ["timestamp"]);
 }
@@ -122,7 +134,7 @@ fn headers_of_compression_are_copied_only_with_a_compressed_body() {
     for (body, expected) in [("plain", ""), ("zip", headers)] {
         let message = received(headers, body);
         let copy = SendRequest::forward("/queue/b", &message);
-        assert_eq!(sent_headers(BrokerKind::Generic, &copy), expected);
+        assert_eq!(sent_headers(BrokerKind::Generic, &copy), [PERSISTENT, expected].concat());
     }
 }
 
@@ -172,7 +184,7 @@ fn copy_has_a_length_if_the_original_had_one() {
     {
         let message = received(headers, body);
         let copy = SendRequest::forward("/queue/b", &message);
-        assert_eq!(sent_headers(BrokerKind::Generic, &copy), headers);
+        assert_eq!(sent_headers(BrokerKind::Generic, &copy), [PERSISTENT, headers].concat());
     }
 }
 

@@ -124,10 +124,7 @@ fn expected_headers(
     edits: &[Edit],
     broker: BrokerKind,
 ) -> Vec<Header> {
-    let mut additions = Vec::new();
-    if broker != BrokerKind::Generic {
-        additions.push(header("persistent", "true"));
-    }
+    let mut additions = vec![header("persistent", "true")];
     if broker == BrokerKind::Artemis && destination == "/queue/b" {
         additions.push(header("destination-type", "ANYCAST"));
     }

@@ -179,7 +179,7 @@ impl Script {
     /// Delivers an order, and returns the receipt ids of its copy and its result.
     fn order(&mut self, id: &str) -> [String; 2] {
         self.deliver(id);
-        let copy = self.expect("SEND\ndestination:/topic/orders\ncustomer:7\n");
+        let copy = self.expect("SEND\ndestination:/topic/orders\npersistent:true\ncustomer:7\n");
         assert!(copy.ends_with(&format!("\n\n{id}")), "{copy}");
         let result = self.expect("SEND\ndestination:/queue/results\n");
         assert!(result.ends_with(&format!("\n\n{}", id.to_uppercase())), "{result}");
