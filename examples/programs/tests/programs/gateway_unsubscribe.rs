@@ -35,6 +35,7 @@ fn guide_service_ends_with_a_confirmed_disconnect() {
             "CONNECT" => "CONNECTED\nversion:1.2\n\n\0".to_owned(),
             "SUBSCRIBE" => message(header(&frame, "id").unwrap(), "first"),
             "UNSUBSCRIBE" => message(header(&frame, "id").unwrap(), "late"),
+            "ACK" => String::new(),
             _ => receipt_for(&frame),
         };
         broker.write_all(reply.as_bytes()).unwrap();
