@@ -185,10 +185,15 @@ fn durable_subscription_keeps_messages_while_its_program_is_away() {
             for run in [0..0, 0..LAST, LAST..JOBS] {
                 let client = config.clone().connect().await.unwrap();
                 let mut news = client.subscribe(&destination).durable(name).await.unwrap();
-                for expected in run.clone() {
-                    let message = f.finish(&mut news).await?;
-                    ensure(number(&message) == expected, "wrong message", message)?;
+                let mut numbers = Vec::new();
+                for _ in run.clone() {
+                    numbers.push(number(&f.finish(&mut news).await?));
                 }
+                // A busy Artemis can return the previous run's prefetched message after later ones.
+                if f.server == Artemis {
+                    numbers.sort_unstable();
+                }
+                ensure(numbers.iter().copied().eq(run.clone()), "wrong messages", numbers)?;
                 client.disconnect().await;
                 if run.is_empty() {
                     fill(&sender, &destination, 0..JOBS).await;
