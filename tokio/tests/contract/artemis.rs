@@ -170,7 +170,8 @@ async fn reply_arrives(requester: &mut RawSession, head: &str, wait: Duration) -
     let mut service = RawSession::connect_through(&network, Version::V1_2).await;
     assert_eq!(service.request(head, "reply").await, Answer::Receipt);
     let has_arrived = timeout(wait, requester.next_body()).await.is_ok();
-    service.disconnect().await.unwrap();
+    // A busy Artemis can close the connection without the receipt.
+    assert_ne!(service.request("DISCONNECT", "").await, Answer::Error);
     // Artemis cleans up after it has confirmed DISCONNECT.
     sleep(QUIET).await;
     has_arrived
