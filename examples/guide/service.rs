@@ -60,7 +60,7 @@ impl Service {
             }
             Next::Event(Event::Message(order)) if !self.is_stopping => {
                 println!("{:?}", order.body());
-                let copy = SendRequest::forward("/topic/orders", &order);
+                let copy = SendRequest::forward("/topic/audit", &order);
                 let result = order.body().to_ascii_uppercase();
                 for request in [copy, SendRequest::new("/queue/results").body(result)] {
                     let receipt = client.next_receipt();

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from harness import place, probe
 from harness.process import HANG_TIMEOUT, ProcessError
 
-ORDERS, RESULTS, COPIES = b"/queue/orders", b"/queue/results", b"/topic/orders"
+ORDERS, RESULTS, COPIES = b"/queue/orders", b"/queue/results", b"/topic/audit"
 COUNT = 200
 HANDLED_BEFORE_KILL = 50
 CONNECT = b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\nclient-id:service-audit\n\n\0"

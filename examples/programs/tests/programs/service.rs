@@ -120,8 +120,8 @@ pub(crate) fn run(broker: TcpStream, orders: &str, results: &str, prefetch: usiz
     let edits = vec![
         ("/queue/orders\n".to_owned(), format!("{orders}\n")),
         ("/queue/results\n".to_owned(), format!("{results}\n")),
-        // The subscribers of other tests must not get these copies.
-        ("/topic/orders\n".to_owned(), "/topic/guide-orders\n".to_owned()),
+        // The subscription of `tests/interop` must not get these copies.
+        ("/topic/audit\n".to_owned(), "/topic/guide-audit\n".to_owned()),
         ("prefetch-count:1\n".to_owned(), format!("prefetch-count:{prefetch}\n")),
     ];
     let mut program = start(&editing_proxy(broker, edits));
@@ -179,7 +179,7 @@ impl Script {
     /// Delivers an order, and returns the receipt ids of its copy and its result.
     fn order(&mut self, id: &str) -> [String; 2] {
         self.deliver(id);
-        let copy = self.expect("SEND\ndestination:/topic/orders\npersistent:true\ncustomer:7\n");
+        let copy = self.expect("SEND\ndestination:/topic/audit\npersistent:true\ncustomer:7\n");
         assert!(copy.ends_with(&format!("\n\n{id}")), "{copy}");
         let result = self.expect("SEND\ndestination:/queue/results\n");
         assert!(result.ends_with(&format!("\n\n{}", id.to_uppercase())), "{result}");
