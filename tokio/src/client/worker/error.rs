@@ -1,11 +1,14 @@
-//! The reasons for which a worker stops by itself.
+//! The ways in which a job fails, and in which that stops a worker.
 
+use core::any::Any;
 use core::fmt;
 
 use crate::error::{EndReason, Error, SendError};
 
 /// What the log, a dead letter and [`WorkerError::TimedOut`] report about a handler that hangs.
-pub(super) const TIMED_OUT: &str = "the handler timed out";
+const TIMED_OUT: &str = "the handler timed out";
+/// How many characters of an error a dead letter gets. Brokers limit the length of headers.
+const MAX_ERROR_LEN: usize = 500;
 
 /// The reason a [`Worker`](crate::Worker) has stopped by itself. `E` is the error of its handler.
 ///
@@ -50,3 +53,50 @@ impl<E: fmt::Display> fmt::Display for WorkerError<E> {
 
 /// `E` need not implement `Error`, because `Box<dyn Error>` and `anyhow::Error` do not.
 impl<E: fmt::Debug + fmt::Display> core::error::Error for WorkerError<E> {}
+
+pub(super) type Panic = Box<dyn Any + Send>;
+
+pub(super) enum Cause<E> {
+    Error(E),
+    TimedOut,
+    Panic(Panic),
+    /// The job was not run, because its earlier deliveries ended sessions or processes.
+    Redelivered,
+}
+
+pub(super) struct Failure<E> {
+    pub(super) cause: Cause<E>,
+    /// The description for the log and the dead letter.
+    pub(super) text: String,
+}
+
+impl<E: fmt::Display> Failure<E> {
+    pub(super) fn error(error: E) -> Self {
+        Self { text: one_line(&error), cause: Cause::Error(error) }
+    }
+
+    pub(super) fn timed_out() -> Self {
+        Self { text: TIMED_OUT.to_owned(), cause: Cause::TimedOut }
+    }
+
+    pub(super) fn panic(panic: Panic) -> Self {
+        let literal = panic.downcast_ref::<&str>().copied();
+        let text = match literal.or_else(|| panic.downcast_ref().map(String::as_str)) {
+            Some(message) => one_line(&format_args!("the handler panicked: {message}")),
+            None => "the handler panicked".to_owned(),
+        };
+        Self { text, cause: Cause::Panic(panic) }
+    }
+}
+
+/// Returns the text of an error in a form that a log and every STOMP version can carry.
+fn one_line(error: &impl fmt::Display) -> String {
+    // RabbitMQ decodes escapes even in STOMP 1.0, where the client cannot escape a backslash.
+    let plain = |character: char| match character {
+        '\\' => '/',
+        _ if character.is_control() => ' ',
+        _ => character,
+    };
+    let text: String = format!("{error:#}").chars().take(MAX_ERROR_LEN).map(plain).collect();
+    text.trim().to_owned()
+}
