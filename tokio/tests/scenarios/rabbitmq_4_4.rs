@@ -15,13 +15,16 @@ const OLD: &str = "server:RabbitMQ/4.3.6\n";
 const NEW: &str = "server:RabbitMQ/4.4.2\n";
 
 #[tokio::test(start_paused = true)]
-async fn only_a_topics_missing_receipt_times_out() {
+async fn missing_receipt_times_out_only_if_its_queue_can_vanish() {
     for (server, destination, times_out) in [
         (NEW, "/topic/a", true),
         (NEW, "/exchange/a/b", true),
         ("server:RabbitMQ/4.10.0\n", "/topic/a", true),
         ("server:RabbitMQ/5.0.0-rc.1\n", "/topic/a", true),
+        (NEW, "/reply-queue/amq.gen-1", true),
         (NEW, "/queue/a", false),
+        (NEW, "/amq/queue/a", false),
+        (OLD, "/reply-queue/amq.gen-1", false),
         (OLD, "/topic/a", false),
         ("server:RabbitMQ/3.13.7\n", "/topic/a", false),
     ] {
