@@ -72,7 +72,12 @@ impl Reporter {
         let body = Bytes::copy_from_slice(connected.body());
         let address = self.address.clone();
         let version = connected.version();
-        debug!(broker = address, %version, "connected");
+        // A log that shows a failure must show its end too.
+        if self.state.borrow().last_error.is_some() {
+            info!(broker = address, %version, "connected");
+        } else {
+            debug!(broker = address, %version, "connected");
+        }
         self.state.send_modify(|state| {
             state.status = Status::Connected { address: address.clone(), version };
             state.since = Instant::now();

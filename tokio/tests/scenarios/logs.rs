@@ -16,6 +16,8 @@ thread_local! {
     static WARNINGS: RefCell<String> = RefCell::default();
     /// `None` unless the test has asked for frames.
     static FRAMES: RefCell<Option<Vec<String>>> = RefCell::default();
+    /// `None` unless the test has asked for the level `info`.
+    static INFOS: RefCell<Option<Vec<String>>> = RefCell::default();
     /// `None` unless the test has asked for all levels and targets.
     static EVERYTHING: RefCell<Option<String>> = RefCell::default();
 }
@@ -38,6 +40,12 @@ pub(crate) fn error_count() -> usize {
 fn frames() -> Vec<String> {
     warnings();
     FRAMES.replace(Some(Vec::new())).unwrap_or_default()
+}
+
+/// Returns the messages of the level `info` since the last call. Call it once to start recording.
+pub(crate) fn infos() -> Vec<String> {
+    warnings();
+    INFOS.replace(Some(Vec::new())).unwrap_or_default()
 }
 
 /// Returns all that this thread has logged since the last call, including the `log` records of
@@ -77,6 +85,7 @@ impl Subscriber for Recorder {
         let is_frame = metadata.target() == "stomp_tokio::frames";
         *metadata.level() <= Level::WARN
             || EVERYTHING.with_borrow(Option::is_some)
+            || (*metadata.level() == Level::INFO && INFOS.with_borrow(Option::is_some))
             || (is_frame && FRAMES.with_borrow(Option::is_some))
     }
 
@@ -91,6 +100,10 @@ impl Subscriber for Recorder {
                 });
             } else if *event.metadata().level() == Level::TRACE {
                 FRAMES.with_borrow_mut(|log| log.as_mut().unwrap().push(format!("{value:?}")));
+            } else if *event.metadata().level() == Level::INFO {
+                if field.name() == "message" {
+                    INFOS.with_borrow_mut(|log| log.as_mut().unwrap().push(format!("{value:?}")));
+                }
             } else {
                 WARNINGS.with_borrow_mut(|log| writeln!(log, "{field}={value:?}").unwrap());
             }
@@ -222,4 +235,16 @@ async fn message_that_fits_no_subscription_is_reported_once_in_each_session() {
         assert!(log.contains(r#"destination="/topic/\u{1b}""#), "{log}");
         tokio::join!(jobs.unsubscribe(), connection.confirm()).0.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn connection_is_logged_at_info_only_after_a_failure() {
+    infos();
+    let (_client, mut peer, connection) = start(config()).await;
+    assert_eq!(infos(), [""; 0]);
+
+    drop(connection);
+    let _connection = peer.accept().await;
+    run_until_idle().await;
+    assert_eq!(infos(), ["session ended", "connected"]);
 }
