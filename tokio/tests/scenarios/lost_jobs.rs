@@ -216,3 +216,38 @@ async fn worker_that_starts_in_an_outage_waits_for_a_session() {
     result.unwrap();
     assert_eq!(broker.waiting(QUEUE) + broker.unacknowledged(QUEUE), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn session_that_is_lost_after_the_first_attempt_counts_half() {
+    // Each session ends between the first two attempts, or during the second.
+    for attempts_per_session in [1, 2] {
+        for (cuts, dead_letter, left, failed) in
+            [(5, Some(FAILED), 0, 0), (5, None, 0, 0), (6, Some(FAILED), 0, 1), (6, None, 1, 0)]
+        {
+            let jobs = Jobs::new(&["job"]).await;
+            let calls = Cell::new(0);
+            let worker = jobs.worker(9000).attempts(5).backoff(backoff(100, 100));
+            let run = dead_letter.into_iter().fold(worker, Worker::dead_letter).run(async |_| {
+                calls.set(calls.get() + 1);
+                if calls.get() > cuts * attempts_per_session {
+                    return Ok(());
+                }
+                if attempts_per_session == 1 {
+                    let broker = jobs.broker.clone();
+                    tokio::spawn(async move {
+                        sleep(secs(10)).await;
+                        broker.cut();
+                    });
+                } else if calls.get() % 2 == 0 {
+                    return cut_and_fail(&jobs.broker).await;
+                }
+                Err(FAILURE)
+            });
+            let result = run.await;
+            assert_eq!(matches!(result, Err(WorkerError::Job(FAILURE))), left == 1, "{result:?}");
+            assert_eq!(calls.get(), cuts * attempts_per_session + u32::from(cuts == 5));
+            assert_eq!(jobs.left_in(QUEUE).await.len(), left);
+            assert_eq!(jobs.left_in(FAILED).await.len(), failed);
+        }
+    }
+}

@@ -16,7 +16,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::acknowledgements::confirm_all;
 use crate::default_mode::{Choice, QUEUE};
-use crate::logs::{error_count, warnings};
+use crate::logs::{error_count, infos, warnings};
 use crate::peer::{
     ACTIVEMQ, ARTEMIS, Peer, RABBITMQ, assert_pending, config, header, run_until_idle, secs,
     start_as, within_a_second,
@@ -467,4 +467,28 @@ async fn every_kind_of_handler_can_be_spawned_and_its_error_converts() {
     let jobs = Jobs::new(&["bad 0"]).await;
     let run = async { anyhow::Ok(jobs.worker(9).run(function).await?) };
     assert_eq!(run.await.unwrap_err().to_string(), "job failed: /queue/a: no such customer");
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_stop_logs_what_it_waits_for() {
+    for (bodies, expected) in [
+        (&["ok 1"][..], &[][..]),
+        (&["ok 5", "ok 10"], &["its running jobs (2 left)", "its running jobs (1 left)"]),
+    ] {
+        let jobs = Jobs::new(bodies).await;
+        infos();
+        jobs.run(jobs.worker(1).concurrency(2)).await.unwrap();
+        let expected = expected.iter().map(|cause| format!("stopping worker waits for {cause}"));
+        assert_eq!(infos(), Vec::from_iter(expected));
+    }
+
+    let jobs = Jobs::new(&[]).await;
+    let (result, ()) = tokio::join!(jobs.run(jobs.worker(2)), async {
+        sleep(secs(1)).await;
+        jobs.broker.pause();
+        sleep(secs(5)).await;
+        assert_eq!(infos(), ["stopping worker waits for the broker to confirm UNSUBSCRIBE"]);
+        jobs.broker.start();
+    });
+    result.unwrap();
 }
