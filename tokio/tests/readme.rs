@@ -14,12 +14,16 @@ mod durable;
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/last_job.rs"]
 mod last_job;
+#[path = "readme/outages.rs"]
+mod outages;
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/rabbitmq_stream.rs"]
 mod rabbitmq_stream;
 #[expect(dead_code, reason = "`main` runs as a process")]
 #[path = "../examples/refused_login.rs"]
 mod refused_login;
+#[path = "readme/replaying.rs"]
+mod replaying;
 #[path = "readme/stopping.rs"]
 mod stopping;
 #[expect(dead_code, reason = "`main` runs as a process")]
@@ -152,7 +156,7 @@ fn the_pages_show_the_examples_verbatim() {
             shown += 1;
         }
     }
-    assert_eq!(shown, 3);
+    assert_eq!(shown, 2);
 }
 
 #[test]
@@ -170,7 +174,8 @@ fn example(name: &str, url: &str) -> Command {
     let test = std::env::current_exe().unwrap();
     let mut folders = test.ancestors().map(|folder| folder.join("examples"));
     let mut command = Command::new(folders.find(|folder| folder.is_dir()).unwrap().join(name));
-    command.arg(url).kill_on_drop(true);
+    // The log would go to the standard output, which the tests read.
+    command.arg(url).env("RUST_LOG", "off").kill_on_drop(true);
     command
 }
 
@@ -294,7 +299,7 @@ async fn the_worker_survives_broker_restarts() {
 
 /// Runs the README's worker until it fails.
 async fn run_worker(config: Config) -> Result<(), BoxError> {
-    worker::work(config.connect().await?, "/queue/jobs", core::future::pending::<()>()).await
+    worker::work(config, "/queue/jobs", core::future::pending::<()>()).await
 }
 
 #[tokio::test(start_paused = true)]

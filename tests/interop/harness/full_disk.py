@@ -1,45 +1,49 @@
-"""Checks that a worker with a second client for its results waits while Artemis's disk is full."""
+"""Checks that the worker of stomp-tokio's README waits while Artemis's disk is full."""
 
 import copy
 import socket
 import time
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 from harness import probe
-from harness.contract import SUITE, run_suite, stomp_url
+from harness.contract import run_suite, stomp_url
+from harness.example_worker import JOBS, example_worker, expect_outcomes, numbered
 from harness.ports import Ports
-from harness.process import HANG_TIMEOUT, ProcessError, ensure_servers_run, running
+from harness.process import HANG_TIMEOUT, ProcessError
+from harness.queues import fill
 from peers.artemis import artemis
 
-WORKER = (*SUITE, "full_disk::worker_with_a_second_client")
 CONNECT = b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0"
-JOBS = {b"job %d" % number for number in range(200)}
-# Long enough for five refusals with the default back-off. A worker that gives up does so at the second.
-OUTAGE = 5
+# The disk stays full until a job has failed this often.
+FAILED_ATTEMPTS = 6
 
 
 def check_full_disk(folder: Path, ports: Ports) -> None:
     """Restarts one Artemis with a limit that every disk exceeds, and then without it."""
+    jobs = numbered(b"job", 200)
     # Each copy hands out the same ports, so Artemis comes back with its data.
     with artemis(folder, copy.copy(ports)) as server:
-        for job in JOBS:
-            if (answer := _send(server.prefixed, b"/queue/jobs", job)) != b"RECEIPT":
-                raise ProcessError(f"Artemis refused a job: {answer!r}")
-    env = {"STOMP_FULL_ARTEMIS": stomp_url(server.prefixed)}
-    log = folder / "full-disk-worker.log"
-    with ExitStack() as worker:
+        port = server.prefixed
+        fill(port, JOBS, jobs)
+    with ExitStack() as stack:
         with artemis(folder, copy.copy(ports), max_disk_usage=0):
-            _wait_for_refusal(server.prefixed)
+            # Artemis checks its disk every 5 s.
+            _wait_for_refusal(port, b"/queue/probe", b"AMQ229119")
             # If this client made dead letters of the jobs, their results would be missing below.
-            if " 1 passed" not in run_suite(env, "full_disk::resending"):
+            if " 1 passed" not in run_suite({"STOMP_FULL_ARTEMIS": stomp_url(port)}, "full_disk::resending"):
                 raise ProcessError("the contract suite has no test for a full disk")
-            worker.enter_context(running(WORKER, log, lambda: "running 1 test" in log.read_text(), env))
-            time.sleep(OUTAGE)
-            ensure_servers_run()
+            worker = stack.enter_context(example_worker(port, folder / "full-disk-worker.log"))
+            worker.wait_for(lambda output: b"attempt=%d " % FAILED_ATTEMPTS in output)
         with artemis(folder, ports):
-            _expect_results(server.prefixed)
-    print(f"ok    full-disk  the worker waits, and then finishes all {len(JOBS)} jobs", flush=True)
+            worker.wait_until_done(jobs)
+            # The guide says that a full queue, unlike a full disk, makes a dead letter at once.
+            _wait_for_refusal(port, b"/queue/limited", b"is full")
+            fill(port, JOBS, [b"refused"], b"reply-to:/queue/limited\n")
+            worker.wait_for(lambda output: b"attempt=1 error=\"broker refused" in output)
+            worker.stop()
+            summary = expect_outcomes(port, jobs, [b"refused"])
+    print(f"ok    full-disk  the README's worker waits  {summary}", flush=True)
 
 
 def _send(port: int, destination: bytes, body: bytes) -> bytes:
@@ -53,21 +57,9 @@ def _send(port: int, destination: bytes, body: bytes) -> bytes:
         return headers.get(b"message", command)
 
 
-def _wait_for_refusal(port: int) -> None:
-    """Artemis checks its disk every 5 s."""
+def _wait_for_refusal(port: int, queue: bytes, text: bytes) -> None:
     deadline = time.monotonic() + HANG_TIMEOUT
-    while b"AMQ229119" not in (answer := _send(port, b"/queue/probe", b"")):
+    while text not in (answer := _send(port, queue, b"")):
         if time.monotonic() > deadline:
-            raise ProcessError(f"expected Artemis to report a full disk, got {answer!r}")
+            raise ProcessError(f"expected Artemis to report {text!r}, got {answer!r}")
         time.sleep(0.5)
-
-
-def _expect_results(port: int) -> None:
-    missing = {job.upper() for job in JOBS}
-    with socket.create_connection(("127.0.0.1", port), HANG_TIMEOUT) as wire, suppress(TimeoutError):
-        wire.sendall(CONNECT + b"SUBSCRIBE\nid:0\ndestination:/queue/results\n\n\0")
-        for _, _, body in probe.frames(wire.makefile("rb")):
-            missing.discard(body)
-            if not missing:
-                return
-    raise ProcessError(f"{len(missing)} of {len(JOBS)} jobs have no result after Artemis's disk was full")

@@ -14,6 +14,7 @@ from harness.check import FEATURES, OWN_FEATURES, Subject, play
 from harness.cluster import check_cluster
 from harness.commands import check_commands
 from harness.full_disk import check_full_disk
+from harness.outages import check_outages
 from harness.ports import Ports
 from harness.process import HANG_TIMEOUT, allow_many_files, ensure_servers_run, output_of
 from harness.quiet import check_quiet
@@ -39,7 +40,7 @@ BEATS = 4
 PLAYERS = 3
 
 # What a run checks in addition to the clients.
-QUICK_PARTS = ("broker", "tls", "commands", "worker", "contract", "recipes", "full-disk", "timed")
+QUICK_PARTS = ("broker", "outages", "tls", "commands", "worker", "contract", "recipes", "full-disk", "timed")
 PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
@@ -96,7 +97,10 @@ class Run:
             # These tests raise alarms and restart their node, so no other check can share it.
             with place.run_folder() as folder, rabbitmq(folder, Ports()) as rabbit:
                 self._tell_stories(rabbit)
-        if self.only not in ("broker", "cluster"):
+        if self._includes("outages"):
+            with place.run_folder() as folder:
+                check_outages(folder, Ports())
+        if self.only not in ("broker", "outages", "cluster"):
             self._play_on_single_servers()
         if self._includes("cluster"):
             # The other servers have stopped by now, which leaves the machine to the three nodes.

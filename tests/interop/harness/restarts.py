@@ -35,9 +35,11 @@ class Restartable(AbstractContextManager):
     def __exit__(self, *_: object) -> None:
         self._instance.close()
 
-    def restart(self) -> None:
+    def kill(self) -> None:
         os.kill(self.server.pid, signal.SIGKILL)
         self._instance.close()
+
+    def start(self) -> None:
         self.server = self._instance.enter_context(self._start(self._folder, copy.copy(self._ports)))
 
 
@@ -81,7 +83,8 @@ def _run_with_kills(
         while "test result:" not in (output := log.read_text()) and time.monotonic() < deadline:
             if output.count(KILL_REQUEST) > kills:
                 before_kill()
-                server.restart()
+                server.kill()
+                server.start()
                 kills, deadline = kills + 1, time.monotonic() + TIMEOUT
             time.sleep(0.05)
     summary = re.search("summary: (.*)", output)

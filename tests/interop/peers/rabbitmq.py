@@ -147,7 +147,7 @@ def rabbitmq(folder, ports, extra_config=""):
 
 def _definitions():
     """The users, virtual hosts, queues and policies that a node starts with."""
-    users = ("guest", "guest"), ESCAPED_LOGIN, ("asker", "asker"), *RELAY_LOGINS
+    users = ("guest", "guest"), ESCAPED_LOGIN, ("asker", "asker"), ("operator", "operator"), *RELAY_LOGINS
     permissions = [
         *(("guest", host, ".*") for host in ("/", *OPEN_HOSTS, FULL_HOST, QUORUM_HOST)),
         (ESCAPED_LOGIN[0], "/", ".*"),
@@ -199,7 +199,7 @@ def _definitions():
         "permissions": [
             {"user": user, "vhost": host, "configure": names, "read": names, "write": ".*"}
             for user, host, names in permissions
-        ],
+        ] + [{"user": "operator", "vhost": "/", "configure": "", "read": ".*", "write": ".*"}],
         "policies": [
             {
                 "vhost": "/",

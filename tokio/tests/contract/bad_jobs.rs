@@ -11,7 +11,7 @@ use core::time::Duration;
 use std::panic::resume_unwind;
 
 use futures_util::FutureExt;
-use stomp_tokio::{Backoff, Client, Message, Resend, SendError, Worker};
+use stomp_tokio::{Client, Message, SendError, Worker};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -180,8 +180,7 @@ impl<'a> Run<'a> {
             if self.start(job) != 0 {
                 self.wait_for(|progress| progress.may_go_on).await;
             }
-            let destination = job.header("reply-to").unwrap_or((&results).into());
-            replier.send(destination).await?;
+            replier.reply(job).unwrap_or_else(|| replier.send(&results)).await?;
             self.finish(job);
             Ok::<_, SendError>(())
         });
@@ -270,9 +269,7 @@ pub(crate) async fn refused_reply_makes_one_dead_letter(f: &Fixture) -> Verdict 
 /// The guide's advice for results that may be refused.
 pub(crate) async fn refused_reply_of_a_second_client_repeats_no_job(f: &Fixture) -> Verdict {
     let run = Run::new(f).await;
-    // If a WebSocket closes without the ERROR, the client gives up only after ten sessions.
-    let backoff = Backoff { longest: Duration::from_millis(10), ..Backoff::default() };
-    let replier = f.config().resend(Resend::AtLeastOnce).backoff(backoff).connect().await.unwrap();
+    let replier = f.client().await;
     run.refuse_one_reply(&replier).await?;
     replier.disconnect().await;
     run.ends_with_dead([0]).await
@@ -335,7 +332,7 @@ pub(crate) async fn timed_dead_letters_can_be_sent_back(f: &Fixture) -> Verdict 
     let run = Run::with_queues(f, &queue, &failed).await;
     run.send_jobs().await;
     run.fail_all(run.all_have_started()).await?;
-    replay::replay(&run.client, &failed).await.map_err(|error| error.to_string())?;
+    replay::replay(&run.client, &failed, None, &mut 0).await.map_err(|error| error.to_string())?;
     let work = run.worker(run.all_have_ended()).run(async |job| {
         run.finish(job);
         ensure(job.header("error").is_none(), "the job has its old error", job)
@@ -348,7 +345,7 @@ pub(crate) async fn timed_dead_letters_can_be_sent_back(f: &Fixture) -> Verdict 
 pub(crate) async fn timed_dead_letter_of_a_topic_is_not_sent_back(f: &Fixture) -> Verdict {
     let client = f.client().await;
     f.confirm(client.send(&f.queue).header("error-source", "/topic/nobody").body("0")).await?;
-    let result = replay::replay(&client, &f.queue).await;
+    let result = replay::replay(&client, &f.queue, None, &mut 0).await;
     ensure(result.is_err(), "the letter was sent back", result)?;
     f.disconnect_and_expect(&client, [0]).await
 }

@@ -314,8 +314,7 @@ async fn send_jobs(sender: &Client, tally: &watch::Sender<Tally>) {
 }
 
 async fn run_worker(config: Config, tally: watch::Sender<Tally>) {
-    let client = config.connect().await.unwrap();
-    let result = worker::work(client, "/queue/jobs", core::future::pending::<()>()).await;
+    let result = worker::work(config, "/queue/jobs", core::future::pending::<()>()).await;
     tally.send_modify(|tally| tally.exit = Some(format!("the worker returned {result:?}")));
 }
 

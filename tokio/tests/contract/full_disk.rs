@@ -1,4 +1,4 @@
-//! Programs that both consume and send, on an Artemis whose disk is full.
+//! A program that both consumes and sends, on an Artemis whose disk is full.
 
 use std::assert_matches;
 
@@ -20,19 +20,4 @@ async fn resending_does_not_use_up_the_deliveries_of_own_jobs() {
     // Two sessions have ended, and the third may have started.
     assert!(client.state().sessions <= 3, "{:?}", client.state());
     client.disconnect().await;
-}
-
-/// The guide's advice for a broker that accepts no results for a while.
-#[tokio::test]
-#[ignore = "needs tests/interop/run, which frees the disk while this test runs"]
-async fn worker_with_a_second_client_waits_for_free_space() {
-    let config = config_for(&std::env::var("STOMP_FULL_ARTEMIS").unwrap());
-    let client = config.clone().connect().await.unwrap();
-    let producer = config.resend(Resend::AtLeastOnce).connect().await.unwrap();
-    let worker = client.subscribe("/queue/jobs").worker().concurrency(8);
-    // The harness counts the results, and then ends this process.
-    let result = worker.dead_letter("/queue/jobs.failed").run(async |job| {
-        producer.send("/queue/results").body(job.body().to_ascii_uppercase()).await
-    });
-    result.await.unwrap();
 }

@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 
+use stomp_tokio::Backoff;
 use stomp_tokio::testing::Broker;
 use tokio::time::{Instant, sleep};
 
@@ -18,9 +19,9 @@ const DURING_THIRD_ROUND: Duration = Duration::from_millis(250);
 async fn jobs_left_after(stop: impl AsyncFnOnce(&Broker)) -> usize {
     let broker = Broker::new();
     (0..100).for_each(|_| broker.put(QUEUE, "job"));
-    let client = broker.config().connect().await.unwrap();
+    let config = broker.config();
     let (signal, signalled) = tokio::sync::oneshot::channel();
-    let (result, ()) = tokio::join!(with_timeout(worker::work(client, QUEUE, signalled)), async {
+    let (result, ()) = tokio::join!(with_timeout(worker::work(config, QUEUE, signalled)), async {
         stop(&broker).await;
         signal.send(()).unwrap();
     });
@@ -92,11 +93,11 @@ async fn an_idle_worker_stops_after_it_has_reconnected() {
 #[tokio::test(start_paused = true)]
 async fn the_worker_fails_if_its_subscription_ends() {
     let broker = Broker::new();
-    let client = broker.config().connect().await.unwrap();
-    let work = with_timeout(worker::work(client.clone(), QUEUE, core::future::pending::<()>()));
+    let config = broker.config().backoff(Backoff { max_attempts: Some(0), ..Backoff::default() });
+    let work = with_timeout(worker::work(config, QUEUE, core::future::pending::<()>()));
     let (result, ()) = tokio::join!(work, async {
         sleep(DURING_THIRD_ROUND).await;
-        client.disconnect().await;
+        broker.cut();
     });
     assert_eq!(result.unwrap_err().to_string(), "subscription ended: client is closed");
 }

@@ -68,6 +68,11 @@
         <auto-delete-addresses>false</auto-delete-addresses>
         <max-read-page-bytes>20M</max-read-page-bytes>
       </address-setting>
+      <!-- An operator can limit a queue instead of letting it page. -->
+      <address-setting match="limited">
+        <address-full-policy>FAIL</address-full-policy>
+        <max-size-messages>1</max-size-messages>
+      </address-setting>
     </address-settings>
 
     <addresses>

@@ -1,0 +1,58 @@
+"""Fills and empties queues without this project's code."""
+
+import socket
+import uuid
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+
+from harness import probe
+from harness.process import HANG_TIMEOUT, ProcessError
+
+CONNECT = b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\nclient-id:service-audit\n\n\0"
+# Each broker reads its own headers of a durable subscription, and ignores the others.
+DURABLE = b"durable:true\nauto-delete:false\nactivemq.subscriptionName:audit\ndurable-subscription-name:audit\n"
+
+
+def fill(port: int, queue: bytes, bodies: Iterable[bytes], headers: bytes = b"") -> None:
+    """Sends persistent messages, and waits for their receipts. `headers` are whole lines."""
+    with _session(port) as (wire, frames):
+        for body in bodies:
+            wire.sendall(_send(queue, body, headers + b"receipt:sent\n"))
+            _expect(frames, b"RECEIPT")
+
+
+def drain(port: int, destination: bytes) -> list[bytes]:
+    """Empties a queue, or the durable subscription of a topic, and returns the bodies."""
+    headers = DURABLE if destination.startswith(b"/topic/") else b"subscription-type:ANYCAST\n"
+    # A broker can bring back the marker of an earlier call after a kill.
+    marker = uuid.uuid4().hex.encode()
+    with _session(port) as (wire, frames):
+        wire.sendall(b"SUBSCRIBE\nid:audit\ndestination:%b\n%b\n\0" % (destination, headers))
+        wire.sendall(_send(destination, marker))
+        return list(iter(lambda: _expect(frames, b"MESSAGE"), marker))
+
+
+@contextmanager
+def _session(port: int) -> Iterator[tuple[socket.socket, Iterator]]:
+    with socket.create_connection(("127.0.0.1", port), HANG_TIMEOUT) as wire:
+        frames = probe.frames(wire.makefile("rb"))
+        wire.sendall(CONNECT)
+        _expect(frames, b"CONNECTED")
+        yield wire, frames
+        # The broker must have released the `client-id` before the next session.
+        wire.sendall(b"DISCONNECT\nreceipt:end\n\n\0")
+        # A busy Artemis can close the connection without the receipt.
+        next(frames, None)
+
+
+def _expect(frames: Iterator, expected: bytes) -> bytes:
+    command, headers, body = next(frames)
+    if command != expected:
+        raise ProcessError(f"expected {expected!r}, got {command!r}: {headers} {body!r}")
+    return bytes(body)
+
+
+def _send(destination: bytes, body: bytes, headers: bytes = b"") -> bytes:
+    if not destination.startswith(b"/topic/"):
+        headers += b"destination-type:ANYCAST\n"
+    return b"SEND\ndestination:%b\npersistent:true\n%b\n%b\0" % (destination, headers, body)
