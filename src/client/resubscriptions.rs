@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use bytes::BytesMut;
 
+use super::broker::BrokerState;
 use super::receipts::{OutboxRange, parse_generated_id};
-use super::subscribe_frame::BrokerState;
 use super::subscriptions::{ActiveSubscription, Subscriptions};
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{Command, name};
@@ -60,7 +60,7 @@ impl Resubscriptions {
             let handle = subscription.handle;
             let write = |out: &mut BytesMut| -> Result<(), EncodeError> {
                 let mut head = HeadWriter::new(out, Command::Subscribe, version);
-                broker.write_subscribe(subscription, version, &mut head)?;
+                subscription.write_subscribe(*broker, version, &mut head)?;
                 head.raw_header(
                     name::RECEIPT,
                     format!("{RECEIPT_PREFIX}{}", handle.number).as_bytes(),

@@ -1,7 +1,7 @@
 //! Writes a subscription's SUBSCRIBE. Its ack mode and some headers depend on the broker and the
 //! version, so each session decides them anew.
 
-use super::broker::{BrokerKind, PREFETCH_COUNT, PREFETCH_SIZE, WINDOW_SIZE};
+use super::broker::{BrokerState, PREFETCH_COUNT, PREFETCH_SIZE, WINDOW_SIZE};
 use super::subscriptions::ActiveSubscription;
 use crate::codec::{EncodeError, HeadWriter};
 use crate::frame::{AckMode, name};
@@ -21,81 +21,57 @@ impl Additions {
         Self(ADDITIONS.map(is_allowed))
     }
 
-    fn allows(self, name: &str) -> bool {
+    pub(super) fn allows(self, name: &str) -> bool {
         ADDITIONS.iter().zip(self.0).any(|(other, is_allowed)| *other == name && is_allowed)
     }
 }
 
-/// The broker of one session, and what it remembers of the session's SUBSCRIBE frames.
-#[derive(Clone, Copy)]
-pub(super) struct BrokerState {
-    pub(super) kind: BrokerKind,
-    /// Whether the session's last `prefetch-count` came from a request's `prefetch`. One that the
-    /// application has set as a header is left for later subscriptions to inherit.
-    has_added_prefetch: bool,
-}
-
-impl BrokerState {
-    pub(super) fn new(kind: BrokerKind) -> Self {
-        Self { kind, has_added_prefetch: false }
-    }
-
-    /// Writes the headers of SUBSCRIBE, without `receipt`. Call [`Self::subscribe_queued`] once the frame is
-    /// in the outbox.
+impl ActiveSubscription {
+    /// Writes the headers of SUBSCRIBE, without `receipt`. Call
+    /// [`BrokerState::subscribe_queued`] once the frame is in the outbox.
     pub(super) fn write_subscribe(
-        self,
-        subscription: &ActiveSubscription,
+        &self,
+        broker: BrokerState,
         version: Version,
         head: &mut HeadWriter<'_>,
     ) -> Result<(), EncodeError> {
-        let mut ack_mode = subscription.ack_mode;
-        let mut prefetch = subscription.prefetch.map(u16::from);
-        if subscription.may_be_cumulative && !self.kind.has_individual_acks(version) {
+        let mut ack_mode = self.ack_mode;
+        let mut prefetch = self.prefetch.map(u16::from);
+        if self.may_be_cumulative && !broker.kind.has_individual_acks(version) {
             // With one message in flight, a cumulative ACK can cover no other.
             ack_mode = AckMode::Client;
             prefetch = Some(1);
         }
 
-        head.header(name::ID.as_bytes(), subscription.id.as_bytes())?;
-        head.header(name::DESTINATION.as_bytes(), subscription.destination.as_bytes())?;
+        head.header(name::ID.as_bytes(), self.id.as_bytes())?;
+        head.header(name::DESTINATION.as_bytes(), self.destination.as_bytes())?;
         match ack_mode {
             // `auto` is the default in all versions, so it needs no header.
             AckMode::Auto => {}
             AckMode::Client => head.header(name::ACK.as_bytes(), b"client")?,
             AckMode::ClientIndividual => head.header(name::ACK.as_bytes(), b"client-individual")?,
         }
-        for (name, value) in &subscription.headers {
+        for (name, value) in &self.headers {
             head.header(name.as_bytes(), value.as_bytes())?;
         }
 
-        let additions = subscription.additions;
-        if additions.allows(SUBSCRIPTION_TYPE) && self.kind.needs_anycast(&subscription.destination)
-        {
+        let additions = self.additions;
+        if additions.allows(SUBSCRIPTION_TYPE) && broker.kind.needs_anycast(&self.destination) {
             head.header(SUBSCRIPTION_TYPE.as_bytes(), b"ANYCAST")?;
         }
         if let Some(count) = prefetch {
-            for (name, value) in self.kind.prefetch_headers(count, ack_mode) {
+            for (name, value) in broker.kind.prefetch_headers(count, ack_mode) {
                 if additions.allows(name) {
                     head.decimal(name, value.into());
                 }
             }
-        } else if self.has_added_prefetch
+        } else if let Some(count) = broker.prefetch_reset()
             && ack_mode.expects_ack()
             && additions.allows(PREFETCH_COUNT)
-            && subscription.header(PREFETCH_COUNT).is_none()
-            && let Some(count) = self.kind.default_prefetch_count()
+            && self.header(PREFETCH_COUNT).is_none()
         {
             head.decimal(PREFETCH_COUNT, count.into());
         }
         Ok(())
-    }
-
-    /// Records that the subscription's SUBSCRIBE was queued.
-    pub(super) fn subscribe_queued(&mut self, subscription: &ActiveSubscription) {
-        if subscription.header(PREFETCH_COUNT).is_some() {
-            self.has_added_prefetch = false;
-        } else if subscription.prefetch.is_some() && subscription.additions.allows(PREFETCH_COUNT) {
-            self.has_added_prefetch = true;
-        }
     }
 }
