@@ -88,6 +88,11 @@
 //!
 //! A request only queues a frame. Nothing is sent until a driver writes and flushes the outbox.
 //!
+//! **A known broker gets headers that you did not set**, so that it keeps your messages. For RabbitMQ,
+//! ActiveMQ Classic, Artemis and stomp-broker, the client adds `persistent:true` to SEND. Artemis also
+//! gets the headers that make `/queue/…` a queue, and heart-beats. [`BrokerKind`](client::BrokerKind)
+//! lists the additions, and explains how to turn them off.
+//!
 //! # Guarantees
 //!
 //! * No input and no order of calls causes a panic.
