@@ -110,7 +110,8 @@ impl<'a> SubscribeRequest<'a> {
     /// unlimited.
     ///
     /// A larger prefetch is faster, and a smaller one leaves more messages to other subscribers. It
-    /// provides no flow control in `auto` mode.
+    /// provides no flow control in `auto` mode. With message groups or selectors, a prefetch of 1 can
+    /// [stall the other subscribers](crate::guide::brokers#one-busy-worker-stalls-the-others).
     ///
     /// Artemis delivers fewer than `count` messages if they exceed 1 KiB each, including their headers.
     /// So if you acknowledge in batches, also finish a partial batch after a timeout, or the
