@@ -16,7 +16,7 @@ use crate::frame::{AckMode, SharedStr};
 ///
 /// The enum is exhaustive because a broker must handle every action to behave like RabbitMQ. Names
 /// are not checked against AMQP's limit of 255 bytes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action<'a> {
     /// Check that the user may read from a topic exchange with the given routing key.
     CheckTopicRead {

@@ -181,6 +181,28 @@ impl<'a> Properties<'a> {
     }
 }
 
+/// Compares what a broker would publish: each property, and the [headers](Properties::headers) in
+/// their order.
+impl PartialEq for Properties<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.delivery_mode == other.delivery_mode
+            && self.priority == other.priority
+            && self.timestamp == other.timestamp
+            && self.reply_to == other.reply_to
+            && self.content_type() == other.content_type()
+            && self.content_encoding() == other.content_encoding()
+            && self.correlation_id() == other.correlation_id()
+            && self.expiration() == other.expiration()
+            && self.message_id() == other.message_id()
+            && self.message_type() == other.message_type()
+            && self.user_id() == other.user_id()
+            && self.app_id() == other.app_id()
+            && self.headers().eq(other.headers())
+    }
+}
+
+impl Eq for Properties<'_> {}
+
 impl fmt::Debug for Properties<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Properties")

@@ -311,3 +311,37 @@ fn a_name_is_requested_only_for_an_unnamed_queue() {
     assert_eq!(requested_name(&[("destination", "/queue/a"), id, durable]), None);
     assert_eq!(requested_name(&[("destination", "/amq/queue/a"), id]), None);
 }
+
+#[test]
+fn plans_are_equal_if_they_have_the_same_effect() {
+    let are_equal = |left: &[(&str, &str)], right: &[(&str, &str)]| {
+        let [left, right] = [left, right].map(frame);
+        let [left, right] = [&left, &right]
+            .map(|send| planner().send(send.headers(), |_| "generated".into()).unwrap());
+        left == right
+    };
+    let queue = ("destination", "/queue/a");
+    assert!(!are_equal(&[queue], &[("destination", "/queue/b")]));
+    assert!(are_equal(&[queue, ("priority", "1")], &[("priority", "+1"), queue]));
+    assert!(are_equal(&[queue], &[queue, ("content-length", "0")]));
+
+    let topic = ("destination", "/topic/a");
+    assert!(!are_equal(&[topic], &[topic, ("persistent", "true")]));
+    for name in [
+        "amqp-message-id",
+        "app-id",
+        "content-encoding",
+        "content-type",
+        "correlation-id",
+        "custom",
+        "expiration",
+        "priority",
+        "reply-to",
+        "timestamp",
+        "type",
+        "user-id",
+    ] {
+        assert!(are_equal(&[topic, (name, "1")], &[topic, (name, "1")]), "{name}");
+        assert!(!are_equal(&[topic, (name, "1")], &[topic, (name, "2")]), "{name}");
+    }
+}
