@@ -16,6 +16,17 @@ fn frame_shares_the_callers_buffer() {
 }
 
 #[test]
+fn cloned_step_borrows_the_same_buffer() {
+    let mut scanner = Scanner::with_version(DecoderConfig::default(), V1_2);
+    let buffer = b"SEND\n\nbody\0";
+    let step = scanner.advance(buffer).unwrap();
+    for step in [step.clone(), step] {
+        let Step::Frame { consumed, frame } = step else { panic!("no frame") };
+        assert_eq!((consumed, frame.body().as_ptr()), (buffer.len(), buffer[6..].as_ptr()));
+    }
+}
+
+#[test]
 fn known_version_applies_its_escapes_and_limits_to_the_first_frame() {
     let body = "x".repeat(20_000);
     assert_eq!(Decoder::new(DecoderConfig::default()).version(), None);
