@@ -1,7 +1,8 @@
 //! Protocol versions and version negotiation.
 
-use core::fmt;
+use core::iter::Flatten;
 use core::str::FromStr;
+use core::{array, fmt};
 
 /// A version of the STOMP protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -156,6 +157,16 @@ impl VersionSet {
     }
 }
 
+/// Yields the versions oldest first, like [`VersionSet::iter`].
+impl IntoIterator for VersionSet {
+    type Item = Version;
+    type IntoIter = Flatten<array::IntoIter<Option<Version>, 3>>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        Version::ALL.map(|version| self.contains(version).then_some(version)).into_iter().flatten()
+    }
+}
+
 impl FromIterator<Version> for VersionSet {
     fn from_iter<I: IntoIterator<Item = Version>>(versions: I) -> Self {
         Self { bits: versions.into_iter().fold(0, |bits, version| bits | version.bit()) }
@@ -243,6 +254,17 @@ mod tests {
                 VersionSet::accepted(Some(value), EmptyAcceptVersion::Means1_0),
                 Version::V1_0.into()
             );
+        }
+    }
+
+    #[test]
+    fn every_set_iterates_oldest_first() {
+        assert!(VersionSet::ALL.into_iter().eq(Version::ALL));
+        for bits in 0..=VersionSet::ALL.bits {
+            let set = VersionSet { bits };
+            assert!(set.into_iter().eq(set.iter()), "{set:?}");
+            assert_eq!(set.into_iter().next_back(), set.highest());
+            assert_eq!(VersionSet::from_iter(set), set);
         }
     }
 
