@@ -44,6 +44,19 @@ fn ack_has_the_whole_id_at_any_length() {
     }
 }
 
+#[test]
+fn token_debug_shows_the_id_as_escaped_text() {
+    for (version, expected) in [
+        (V1_0, r#"V1_0, id: "é\"\u{1b}" }"#),
+        (V1_1, r#"V1_1, subscription: "0", id: "é\"\u{1b}" }"#),
+        (V1_2, r#"V1_2, id: "ack-é\"\u{1b}" }"#),
+    ] {
+        let token = ClientEnd::subscribed(version, AckMode::Client).token(message("0", "é\"\x1b"));
+        let text = format!("{token:?}");
+        assert!(text.ends_with(expected), "{text}");
+    }
+}
+
 /// requirement B-021
 #[test]
 fn ack_echoes_the_raw_header_values() {
