@@ -204,9 +204,11 @@ pub(crate) use inherent_session_methods;
 
 pub(crate) mod sealed {
     /// Keeps others from implementing [`Session`](super::Session).
+    #[expect(unnameable_types, reason = "a crate that could name it could implement `Session`")]
     pub trait Sealed {}
 
     /// Gives the drivers of this crate access to the connection.
+    #[expect(unnameable_types, reason = "only the drivers of this crate may use it")]
     pub trait Driven {
         // `driver_hooks` takes no `self`, so that it does not show up in generic code of other
         // crates.

@@ -7,6 +7,7 @@ use crate::session::{CloseReason, Instant};
 const LOW_WATER_MARK: usize = 64 << 10;
 
 /// The driver's view of a connection. It is `pub` only because a sealed trait names it.
+#[expect(unnameable_types, reason = "only the drivers of this crate may use it")]
 pub trait Hooks {
     /// Whether the peer's stream is open and the inbox has capacity.
     fn accepts_input(&self) -> bool;
