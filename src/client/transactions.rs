@@ -13,7 +13,25 @@ impl<I: Instant> Client<I> {
     /// Queues a BEGIN frame and returns the new transaction.
     ///
     /// Attach it to [`SendRequest`]s and [`AckRequest`]s, then [commit](Client::commit) or
-    /// [abort](Client::abort) it. The [tutorial](crate::guide#transactions) has an example.
+    /// [abort](Client::abort) it. The [tutorial](crate::guide#transactions) shows a whole transaction.
+    ///
+    /// ```
+    /// # use stomp_proto::{client::*, *};
+    /// # let now = core::time::Duration::ZERO;
+    /// # let mut client = Client::new(ClientConfig::new("/"), now)?;
+    /// # client.outbox().next_frame();
+    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    /// # client.poll_event(now);
+    /// let transaction = client.begin()?;
+    /// assert_eq!(client.outbox().next_frame().unwrap().bytes, "BEGIN\ntransaction:1\n\n\0");
+    ///
+    /// client.send(&SendRequest::new("/queue/a").transaction(&transaction))?;
+    /// assert_eq!(
+    ///     client.outbox().next_frame().unwrap().bytes,
+    ///     "SEND\ndestination:/queue/a\ntransaction:1\n\n\0"
+    /// );
+    /// # Ok::<(), Box<dyn core::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -62,6 +80,24 @@ impl<I: Instant> Client<I> {
     /// Queues a COMMIT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
     /// [receipt](EndTransaction::receipt).
     ///
+    /// ```
+    /// # use stomp_proto::{client::*, *};
+    /// # let now = core::time::Duration::ZERO;
+    /// # let mut client = Client::new(ClientConfig::new("/"), now)?;
+    /// # client.outbox().next_frame();
+    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    /// # client.poll_event(now);
+    /// let transaction = client.begin()?;
+    /// # client.outbox().next_frame();
+    /// let receipt = client.next_receipt();
+    /// client.commit(EndTransaction::new(transaction).receipt(receipt))?;
+    /// assert_eq!(
+    ///     client.outbox().next_frame().unwrap().bytes,
+    ///     "COMMIT\ntransaction:1\nreceipt:1\n\n\0"
+    /// );
+    /// # Ok::<(), Box<dyn core::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// Fails like [`Client::send`], except that a full outbox is no error. The error contains the
@@ -79,6 +115,20 @@ impl<I: Instant> Client<I> {
 
     /// Queues an ABORT frame. Pass a [`Transaction`], or an [`EndTransaction`] to add headers or a
     /// receipt.
+    ///
+    /// ```
+    /// # use stomp_proto::{client::*, *};
+    /// # let now = core::time::Duration::ZERO;
+    /// # let mut client = Client::new(ClientConfig::new("/"), now)?;
+    /// # client.outbox().next_frame();
+    /// # client.receive(b"CONNECTED\nversion:1.2\n\n\0");
+    /// # client.poll_event(now);
+    /// let transaction = client.begin()?;
+    /// # client.outbox().next_frame();
+    /// client.abort(transaction)?;
+    /// assert_eq!(client.outbox().next_frame().unwrap().bytes, "ABORT\ntransaction:1\n\n\0");
+    /// # Ok::<(), Box<dyn core::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///

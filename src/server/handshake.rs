@@ -88,6 +88,23 @@ impl<I: Instant, T> Server<I, T> {
     ///
     /// Does nothing if the session has ended or the responder belongs to another session.
     ///
+    /// ```
+    /// # use stomp_proto::{server::*, *};
+    /// # let now = core::time::Duration::ZERO;
+    /// # let mut server = Server::<_, ()>::new(ServerConfig::new(), now);
+    /// server.receive(b"CONNECT\naccept-version:1.2\nhost:/\nlogin:ann\npasscode:secret\n\n\0");
+    /// let Some(Event::Connect { frame, responder }) = server.poll_event(now) else { panic!() };
+    /// assert_eq!(frame.login().as_deref(), Some("ann"));
+    ///
+    /// // Check the credentials first. To refuse the client, call `fail` instead.
+    /// server.accept(responder, &ConnectResponse::new("s1"))?;
+    /// assert_eq!(
+    ///     server.outbox().next_frame().unwrap().bytes,
+    ///     "CONNECTED\nversion:1.2\nsession:s1\nheart-beat:0,0\n\n\0"
+    /// );
+    /// # Ok::<(), Box<dyn core::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// [`UsageError::Encode`] or [`UsageError::OwnedHeader`] if `response` has an invalid or

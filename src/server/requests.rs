@@ -372,6 +372,28 @@ impl<I: Instant, T> Server<I, T> {
     /// * by another call of `release`, if it aborts, which makes them unacknowledged again. If you had
     ///   called `release` after UNSUBSCRIBE, [`Event::Releasable`] reports that;
     /// * by [`Event::Closed`], if the session ends first.
+    ///
+    /// ```
+    /// # use stomp_proto::{server::*, *};
+    /// # let now = core::time::Duration::ZERO;
+    /// # let mut server = Server::new(ServerConfig::new().message_id_prefix(""), now);
+    /// # server.receive(b"CONNECT\naccept-version:1.2\nhost:/\n\n\0");
+    /// # let Some(Event::Connect { responder, .. }) = server.poll_event(now) else { panic!() };
+    /// # server.accept(responder, &ConnectResponse::new("s1"))?;
+    /// # server.outbox().next_frame();
+    /// # server.receive(b"SUBSCRIBE\nid:0\ndestination:/queue/a\nack:client-individual\n\n\0");
+    /// # let Some(Event::Subscribe { frame, responder }) = server.poll_event(now) else { panic!() };
+    /// # server.confirm(responder);
+    /// # let subscription = frame.subscription();
+    /// server.deliver(subscription, &Delivery::builder("/queue/a").build(), "order 7")?;
+    ///
+    /// server.receive(b"UNSUBSCRIBE\nid:0\n\n\0");
+    /// let Some(Event::Unsubscribe { frame, responder }) = server.poll_event(now) else { panic!() };
+    /// let to_requeue = server.release(frame.subscription());
+    /// assert_eq!(to_requeue[0].value, "order 7");
+    /// server.confirm(responder);
+    /// # Ok::<(), Box<dyn core::error::Error>>(())
+    /// ```
     #[doc(alias = "requeue")]
     pub fn release(&mut self, subscription: SubscriptionId) -> Vec<UnackedDelivery<T>> {
         if self.subscriptions.get(subscription).is_none() {

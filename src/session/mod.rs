@@ -130,8 +130,20 @@ pub trait Session: sealed::Sealed + sealed::Driven {
 }
 
 /// Repeats the methods of [`Session`] as inherent ones, and implements the drivers' access.
+///
+/// The doc comment before a method's name is appended to its docs, because the examples differ between
+/// a client and a server.
 macro_rules! inherent_session_methods {
-    (impl<I $(, $parameter:ident)*> $session:ty, $event:ty) => {
+    (
+        impl<I $(, $parameter:ident)*> $session:ty, $event:ty;
+        $(#[$poll_event:meta])* poll_event,
+        $(#[$poll_io:meta])* poll_io,
+        $(#[$receive:meta])* receive,
+        $(#[$outbox:meta])* outbox,
+        $(#[$handle_eof:meta])* handle_eof,
+        $(#[$handle_write_failed:meta])* handle_write_failed,
+        $(#[$handle_lost:meta])* handle_lost,
+    ) => {
         impl<I: $crate::Instant $(, $parameter)*> $crate::session::sealed::Driven for $session {
             fn driver_hooks(session: &mut Self) -> &mut impl $crate::session::connection::Hooks {
                 &mut session.connection
@@ -140,18 +152,24 @@ macro_rules! inherent_session_methods {
 
         impl<I: $crate::Instant $(, $parameter)*> $session {
             /// Returns the [next event](crate::Session::poll_event).
+            ///
+            $(#[$poll_event])*
             #[inline]
             pub fn poll_event(&mut self, now: I) -> Option<$event> {
                 $crate::Session::poll_event(self, now)
             }
 
             /// Checks the deadlines and returns [what to do next](crate::Session::poll_io).
+            ///
+            $(#[$poll_io])*
             #[inline]
             pub fn poll_io(&mut self, now: I) -> $crate::Io<I> {
                 $crate::Session::poll_io(self, now)
             }
 
             /// [Copies received bytes](crate::Session::receive) into the inbox.
+            ///
+            $(#[$receive])*
             #[inline]
             pub fn receive(&mut self, bytes: &[u8]) {
                 $crate::Session::receive(self, bytes);
@@ -164,12 +182,16 @@ macro_rules! inherent_session_methods {
             }
 
             /// Returns the bytes that are waiting to be written.
+            ///
+            $(#[$outbox])*
             #[inline]
             pub fn outbox(&mut self) -> &mut $crate::Outbox {
                 $crate::Session::outbox(self)
             }
 
             /// Reports that the peer [closed its sending direction](crate::Session::handle_eof).
+            ///
+            $(#[$handle_eof])*
             #[inline]
             pub fn handle_eof(&mut self) {
                 $crate::Session::handle_eof(self);
@@ -182,11 +204,15 @@ macro_rules! inherent_session_methods {
             }
 
             /// Reports that [a write failed](crate::Session::handle_write_failed).
+            ///
+            $(#[$handle_write_failed])*
             pub fn handle_write_failed(&mut self) {
                 $crate::Session::handle_write_failed(self);
             }
 
             /// Reports that the connection [is unusable](crate::Session::handle_lost).
+            ///
+            $(#[$handle_lost])*
             #[inline]
             pub fn handle_lost(&mut self) {
                 $crate::Session::handle_lost(self);
