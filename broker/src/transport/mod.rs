@@ -2,8 +2,6 @@
 
 mod client;
 mod closing;
-#[cfg(test)]
-mod fragment_tests;
 mod handshake;
 mod keepalive;
 mod stream;

@@ -19,9 +19,9 @@ use tokio::net::TcpStream;
 use tokio::task::{coop, yield_now};
 use tokio::time::timeout;
 
-use super::tests::{record, sockets};
-use super::tracked::Tracked;
-use super::{Access, Stream, WebSocket};
+use crate::transport::tests::{record, sockets};
+use crate::transport::tracked::Tracked;
+use crate::transport::{Access, Stream, WebSocket};
 
 const CONTINUATION: u8 = 0x00;
 const TEXT: u8 = 0x01;
