@@ -8,12 +8,12 @@ mod memory;
 mod spelling;
 
 #[cfg(feature = "amqp")]
-pub use amqp::{Amqp, AmqpChannel, AmqpLimits, HostHeader};
+pub use amqp::{Amqp, AmqpChannel, AmqpLimits, HostHeader, Token as AmqpToken};
 pub use failure::{Blame, Cause, Failure};
 pub use interface::{
     Backend, Channel, Departure, Job, Notice, Outcome, Outgoing, QueueRecord, Queues, Request,
     Submitted, Totals, Wanted,
 };
-pub use memory::{Memory, MemoryLimits};
+pub use memory::{Memory, MemoryChannel, MemoryLimits, Token as MemoryToken};
 
 pub use crate::users::Login;
