@@ -10,7 +10,9 @@ use stomp_proto::{CloseReason, Command, Frame, Limits, MalformedHeader, Outbox, 
 use tracing::{Level, enabled, trace};
 
 const TARGET: &str = "stomp_tokio::frames";
+/// How many bytes of a body or of a header value are shown.
 const MAX_SHOWN_LEN: usize = 128;
+/// The headers that are hidden in every frame.
 const CREDENTIALS: [&str; 3] = ["login", "passcode", "authorization"];
 
 pub(crate) fn received(event: &Event, is_connected: bool) {

@@ -90,6 +90,7 @@ impl Connection {
         Self { framing, subprotocol, quick_ack, logged_len: 0 }
     }
 
+    /// Returns the version that the WebSocket handshake selected.
     pub(crate) fn subprotocol(&self) -> Option<Version> {
         self.subprotocol
     }

@@ -24,6 +24,7 @@ impl Candidates {
         self.0.as_ref().map(Vec::len)
     }
 
+    /// Connects to one of the addresses, and removes it from the list.
     pub(super) async fn connect(&mut self, host: &str, port: u16) -> io::Result<TcpStream> {
         let mut addresses = match &self.0 {
             Some(addresses) => addresses.clone(),

@@ -145,6 +145,7 @@ fn check(response: &Response, request: &Request, config: &Config) -> io::Result<
     }
 }
 
+/// Returns the first line of a body, whose start is in `input`.
 async fn first_line_of_body(
     socket: &mut Box<dyn AsyncSocket>,
     response: &Response,

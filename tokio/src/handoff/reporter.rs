@@ -15,6 +15,7 @@ use crate::error::{ConnectError, Failure};
 use crate::events::{ConnectedBody, ConnectionEvent, Server, State, Status};
 use crate::profile::{DeadLetterRules, Profile};
 
+/// The number of events buffered for a slow receiver.
 const EVENTS: usize = 64;
 
 pub(crate) type ConnectReply = oneshot::Sender<Result<(), ConnectError>>;

@@ -24,6 +24,7 @@ const IS_SAFE_TO_NACK: u8 = 0b1000;
 /// Stands for one message until it is settled. The message and its pending acknowledgements share it.
 pub(crate) struct Ticket {
     custody: Arc<Custody>,
+    /// The number of the session in which the message arrived.
     pub(crate) session: u64,
     /// The position of the message among those of its subscription in that session.
     pub(crate) number: u64,
@@ -183,6 +184,7 @@ impl Ticket {
             && matches!(self.state(), TicketState::Unsettled | TicketState::Stale)
     }
 
+    /// Returns whether an ACK would fail.
     pub(crate) fn is_stale(&self) -> bool {
         let Custody { signals, is_abandoned, is_in_transaction, .. } = &*self.custody;
         if !signals.accepts_acks_of(self.session) {
@@ -273,15 +275,18 @@ impl Custody {
         }
     }
 
+    /// Returns whether the application has forgotten to settle a message in the default mode.
     pub(crate) fn is_neglected(&self) -> bool {
         self.is_neglected.load(Acquire)
     }
 
+    /// Records that the subscription accepts no more messages. Its taken ones can still be settled.
     pub(crate) fn drain(&self) {
         self.is_ending.store(true, Release);
         self.reader.wake();
     }
 
+    /// Records that UNSUBSCRIBE does not wait for the taken messages.
     pub(crate) fn abandon(&self) {
         self.is_abandoned.store(true, Release);
         self.drain();

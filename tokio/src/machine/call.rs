@@ -119,6 +119,7 @@ impl Call {
         self.reply.is_none() && matches!(self.operation, Operation::Subscribe(_))
     }
 
+    /// Returns whether this is an ACK or NACK outside of any transaction, for a message of this subscription.
     pub(crate) fn settles_for(&self, subscription: Key) -> bool {
         matches!(&self.operation, Operation::Settle(ack) if ack.ticket.subscription() == subscription)
     }

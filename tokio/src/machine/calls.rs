@@ -30,6 +30,7 @@ pub(crate) struct CallAnswer {
 
 // Methods that take instructions.
 impl Machine {
+    /// Takes an instruction, in any state.
     pub(crate) fn execute(&mut self, instruction: Instruction, now: Instant) {
         self.take_notices();
         match instruction {
@@ -66,6 +67,7 @@ impl Machine {
         }
     }
 
+    /// Takes what the application's messages have reported when they were dropped.
     fn take_notices(&mut self) {
         for notice in self.signals.take_notices() {
             match notice {
@@ -176,6 +178,7 @@ impl Machine {
         }
     }
 
+    /// Queues the frames of the ready calls in order, while the session has capacity.
     pub(super) fn queue_ready(&mut self, now: Instant) {
         self.take_notices();
         // An ended subscription may be needed to stay within `max_subscriptions`.
@@ -297,6 +300,7 @@ fn could_overtake_ack(session: &Session, ledger: &Ledger, subscription: Key) -> 
 
 // Methods that end calls and subscriptions.
 impl Machine {
+    /// Removes an unfinished call from the ledger, and its frame from the session.
     pub(super) fn remove_call(&mut self, key: Key) -> Option<Call> {
         let entry = self.ledger.remove(key)?;
         if let (Some(session), Some(receipt)) = (self.connection.session_mut(), entry.receipt) {

@@ -74,6 +74,7 @@ impl Machine {
         }
     }
 
+    /// Decides whether to take the next frame, by the table at the top of this file.
     pub(super) fn decide_reading(&mut self, waiter: Waiter, now: Instant) -> Reading {
         let Some(session) = self.connection.session() else { return Reading::On };
         if session.transport == TransportState::Ending || self.has_waiting_call(session) {

@@ -17,6 +17,7 @@ pub(super) const TEMP_QUEUE: &str = "/temp-queue/";
 /// How many bytes of replies are kept until the application subscribes to their temporary queue.
 const MAX_EARLY_LEN: usize = 1 << 20;
 
+/// The replies that arrived before the application subscribed to their temporary queue.
 #[derive(Default)]
 pub(super) struct EarlyReplies {
     replies: VecDeque<ReceivedMessage>,
@@ -44,6 +45,7 @@ impl Replies {
         self.waiting.is_empty()
     }
 
+    /// Adds `reply-to` and `correlation-id` to a request.
     pub(super) fn add_headers(
         &self,
         key: Key,
@@ -77,6 +79,7 @@ impl Replies {
         self.answer(key, Ok(delivery));
     }
 
+    /// Passes a reply or an error to the request with this key, if it is still waiting.
     pub(super) fn answer(&mut self, key: Key, result: Result<ReceivedMessage, Error>) {
         if let Some(reply) = self.waiting.remove(&key) {
             let _ = reply.send(result);

@@ -134,6 +134,7 @@ impl Subscriptions {
         self.by_id.get(id).copied()
     }
 
+    /// Returns the next number that is not an id here, and for which `is_used` is `false`.
     pub(super) fn free_id(&self, is_used: impl Fn(&str) -> bool) -> String {
         let mut ids = (self.last_number + 1..).map(|number| number.to_string());
         ids.find(|id| !self.by_id.contains_key(id) && !is_used(id)).unwrap_or_default()
@@ -176,6 +177,7 @@ impl Subscriptions {
         }
     }
 
+    /// Gives a subscription the last turn, unless it is draining.
     pub(super) fn give_turn(&mut self, key: Key, now: Instant) {
         let Some(subscription) = self.by_key.get_mut(&key) else { return };
         match subscription.life {

@@ -27,6 +27,7 @@ pub(crate) struct OutgoingMessage {
     pub(crate) may_miss_topic_queue: bool,
 }
 
+/// Whether a message asks for a receipt if it goes through Spring's relay.
 #[derive(Clone, Copy)]
 enum RelayReceipt {
     /// If the relay usually passes on its destination, and the client has no setting for receipts.

@@ -20,6 +20,7 @@ const DURABLE_NAMES: [&str; 2] = ["activemq.subscriptionName", "durable-subscrip
 
 type HeaderSource = Box<dyn Fn() -> OwnedHeaders + Send + Sync>;
 
+/// When the messages of a subscription are acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Acking {
     /// When the application does so, if the destination may be a queue. It must not forget to.
@@ -36,6 +37,7 @@ pub(crate) struct SubscribeOptions {
     pub(crate) id: Option<String>,
     pub(crate) acking: Acking,
     pub(crate) prefetch: Option<u16>,
+    /// How many jobs a worker runs at a time, if the subscription belongs to one.
     pub(crate) concurrency: Option<u16>,
     /// Whether the default mode also applies to a topic, because a worker has chosen to acknowledge.
     pub(crate) acks_topics: bool,
@@ -57,6 +59,7 @@ pub(crate) struct Plan {
     /// The limit of unacknowledged messages that `headers` request.
     pub(crate) prefetch: Option<u16>,
     pub(crate) headers: OwnedHeaders,
+    /// Whether the messages that can no longer be acknowledged are kept from the reader.
     pub(crate) discards_stale: bool,
 }
 

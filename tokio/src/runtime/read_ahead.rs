@@ -17,6 +17,7 @@ const MAX_READS: usize = 16;
 pub(super) struct ReadAhead<T> {
     pub(super) inner: T,
     chunks: VecDeque<Chunk>,
+    /// The [`Chunk::parked_len`] of the chunks together.
     len: usize,
     /// The EOF or error that follows the chunks.
     end: Option<io::Result<Received>>,
@@ -52,6 +53,7 @@ impl<T: Transport> ReadAhead<T> {
         Self { inner, chunks: VecDeque::new(), len: 0, end: None }
     }
 
+    /// Returns whether the end of the connection waits after the chunks.
     pub(super) fn has_ended(&self) -> bool {
         self.end.is_some()
     }

@@ -13,6 +13,7 @@ use stomp_proto::driver::{Received, Transport};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 
+/// The size of a new read buffer.
 const READ_LEN: usize = 16 << 10;
 
 /// The most bytes of one read. A buffer that has grown for a large frame has space for megabytes,

@@ -42,11 +42,13 @@ pub struct WebSocket<W, M> {
     to_payload: fn(M) -> Option<Bytes>,
     /// Returns the reason of a normal Close message, or an error for any other Close.
     check_close: fn(&M) -> io::Result<Option<String>>,
+    /// The reason of the peer's normal Close message, once that has arrived.
     pub(crate) close_reason: Option<String>,
     max_message_len: usize,
     is_binary: bool,
     /// The unsent part of a frame that is being split.
     rest: Bytes,
+    /// The number of control messages received since the last completed flush.
     unflushed_pongs: u32,
     /// The error of a flush that was made for a pong. The next write or flush returns it.
     pong_error: Option<io::Error>,
@@ -291,6 +293,7 @@ impl<W, M> fmt::Debug for WebSocket<W, M> {
     }
 }
 
+/// A Close message with a code other than 1000.
 #[cfg(feature = "websocket")]
 #[derive(Debug, thiserror::Error)]
 #[error("WebSocket was closed with {code} {reason:?}")]

@@ -49,6 +49,7 @@ pub(super) struct Socket {
     is_enabled: Arc<AtomicBool>,
     /// Expires at the first tick after the latest read.
     tick: Pin<Box<Sleep>>,
+    /// Whether there was a read since the last call of [`acknowledge`](Self::acknowledge).
     has_read: bool,
 }
 

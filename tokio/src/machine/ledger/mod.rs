@@ -33,6 +33,7 @@ pub(super) struct Ledger {
     awaiting_slot: BTreeSet<Key>,
     /// When each call times out. All calls have the same timeout, so these arrive in order.
     deadlines: SortedQueue<(Instant, Key), ()>,
+    /// When each message expires, if it can.
     expiries: BTreeSet<(Instant, Key)>,
     /// How many more messages can be ready or pending.
     free_slots: usize,
@@ -120,6 +121,7 @@ impl Ledger {
         !self.ready.is_empty() || !self.deferred.is_empty()
     }
 
+    /// Returns whether a new call would be the next one to be queued.
     pub(super) fn is_next(&self, operation: &Operation) -> bool {
         match operation {
             Operation::Flush { .. } => false,
@@ -259,6 +261,7 @@ impl Ledger {
         Some(entry)
     }
 
+    /// Frees the buffers if no call is unfinished.
     pub(super) fn shrink(&mut self) {
         if self.entries.len() == 0 {
             self.entries = SortedQueue::default();

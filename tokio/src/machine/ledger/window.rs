@@ -14,13 +14,16 @@ const LOSSES_BEFORE_WINDOW: u8 = 2;
 /// A message that was written in this many lost sessions is resent alone. No other message can then
 /// cost it its receipt, so the broker stores it at most once more.
 const LOSSES_BEFORE_ISOLATION: u8 = 3;
+/// How many confirmations widen the window by one message.
 const CONFIRMATIONS_PER_STEP: usize = 4;
 /// The widest window. If its session is lost too, each message in it costs a round trip.
 const MAX_WIDTH: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Window {
+    /// The unfinished messages that have reached [`LOSSES_BEFORE_WINDOW`].
     limited: BTreeSet<Key>,
+    /// The unfinished messages that have reached [`LOSSES_BEFORE_ISOLATION`].
     isolated: BTreeSet<Key>,
 }
 

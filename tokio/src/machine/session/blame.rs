@@ -22,6 +22,7 @@ const MAX_CRASHES: u8 = 3;
 pub(in crate::machine) struct Request<'a> {
     pub(in crate::machine) kind: Kind,
     pub(in crate::machine) destinations: Vec<&'a str>,
+    /// Whether the `receipt-id` of the ERROR is this request's.
     pub(in crate::machine) is_named: bool,
     pub(in crate::machine) sent: Sent,
     /// Whether an earlier frame without a call, such as an ACK, is unconfirmed.
@@ -35,6 +36,7 @@ pub(in crate::machine) struct Request<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::machine) enum Kind {
     Send,
+    /// A call of `subscribe`.
     Subscribe {
         /// Whether the server may deny the queue by crashing the session.
         can_be_denied: bool,
@@ -77,6 +79,7 @@ pub(in crate::machine) struct Evidence<'a> {
     pub(in crate::machine) can_overtake: bool,
     /// Whether any frame without a call is unconfirmed.
     pub(in crate::machine) has_rival: bool,
+    /// Whether the broker has ever confirmed a SUBSCRIBE.
     pub(in crate::machine) confirms_subscribe: bool,
     pub(in crate::machine) has_subscriptions: bool,
     pub(in crate::machine) resend: Resend,
@@ -100,6 +103,7 @@ pub(in crate::machine) struct Decision {
     pub(in crate::machine) is_progress: bool,
 }
 
+/// Which of the requests caused the end of the session.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Cause {
     NoRequest,
@@ -358,6 +362,7 @@ impl<'a> Candidates<'a> {
         self.requests.iter().find(|(_, request)| request.has_receipt()).map(|(index, _)| *index)
     }
 
+    /// Returns the index of the request that matches, if exactly one does.
     fn only(&self, matches: impl Fn(&Request<'a>) -> bool) -> Option<usize> {
         let mut found = self.requests.iter().filter(|(_, request)| matches(request));
         let (index, _) = found.next()?;

@@ -47,6 +47,7 @@ impl From<Option<ReceiptId>> for Queued {
     }
 }
 
+/// Returns how many bytes the session has queued since it began.
 pub(crate) fn queued_len(protocol: &mut ProtoClient) -> u64 {
     protocol.stats().bytes_written + protocol.outbox().len() as u64
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use stomp_proto::client::ReceiptId;
 
+/// How many ids of ended subscriptions are remembered.
 const MAX_ENDED: usize = 1024;
 
 #[derive(Default)]
@@ -17,6 +18,7 @@ pub(super) struct EndedIds {
 }
 
 impl EndedIds {
+    /// Keeps an id in use until the receipt of its UNSUBSCRIBE arrives.
     pub(super) fn reserve(&mut self, id: String, receipt: ReceiptId) {
         self.reserved.insert(id.clone());
         self.by_receipt.insert(receipt, id);
@@ -55,6 +57,7 @@ impl EndedIds {
         }
     }
 
+    /// Returns whether a subscription for which the application had set this id has ended lately.
     pub(super) fn contains(&self, id: &str) -> bool {
         self.latest.contains(id)
     }

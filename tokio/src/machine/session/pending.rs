@@ -55,12 +55,16 @@ pub(in crate::machine) struct PendingFrame {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::machine) enum FrameKind {
     Message,
+    /// A stage of the commit of the transaction with this key.
     Commit(Key),
-    Resubscribe { has_receipt: bool },
+    Resubscribe {
+        has_receipt: bool,
+    },
     Other,
 }
 
 impl Pending {
+    /// Adds a frame that is queued up to the offset `end`.
     pub(super) fn add(
         &mut self,
         receipt: ReceiptId,
@@ -94,6 +98,7 @@ impl Pending {
         self.frames.iter()
     }
 
+    /// Returns whether a frame has asked for a receipt that has not arrived.
     pub(in crate::machine) fn awaits_receipt(&self) -> bool {
         self.iter().any(|(_, frame)| frame.kind != FrameKind::Resubscribe { has_receipt: false })
     }
@@ -155,6 +160,7 @@ impl Pending {
         Some((frame.flushed_at? + MISSING_RECEIPT_TIMEOUT, frame.key))
     }
 
+    /// Frees the buffer if no frame is pending.
     pub(in crate::machine) fn shrink(&mut self) {
         if self.frames.len() == 0 {
             self.frames = SortedQueue::default();

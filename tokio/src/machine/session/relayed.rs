@@ -45,6 +45,7 @@ impl Relayed {
         Some(self.progress_at.map_or(queued_at, |time| time.max(queued_at)) + TIMEOUT)
     }
 
+    /// Returns the oldest call if it has timed out.
     pub(in crate::machine) fn overdue(&mut self, now: Instant) -> Option<Key> {
         if self.has_new_progress {
             self.has_new_progress = false;

@@ -21,6 +21,7 @@ pub(super) struct Routes {
     by_handle: BTreeMap<SubscriptionHandle, Key>,
     /// The routes that have not ended, by their [ids](Route::ids).
     by_id: BTreeMap<String, Key>,
+    /// The routes that have become [`Ending`](RouteState::Ending), in that order.
     pub(super) ending: VecDeque<Key>,
     pub(super) ended_ids: EndedIds,
     /// Whether this is a lenient STOMP 1.0 session, in which RabbitMQ escapes the colons of an id.

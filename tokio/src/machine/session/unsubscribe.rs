@@ -112,6 +112,7 @@ impl Session {
         result
     }
 
+    /// Takes messages that the application will never get.
     pub(in crate::machine) fn return_untaken(
         &mut self,
         key: Key,
@@ -141,6 +142,7 @@ impl Session {
         }
     }
 
+    /// Records that a message was dropped in a chosen mode.
     pub(in crate::machine) fn forget_message(&mut self, key: Key, number: u64) {
         if let Some(route) = self.routes.get_mut(key) {
             route.acks.forget(number);
@@ -169,6 +171,7 @@ impl Session {
         self.routes.enter(key, next);
     }
 
+    /// Returns the first ended subscription whose UNSUBSCRIBE is not queued.
     pub(in crate::machine) fn next_ending(&self) -> Option<Key> {
         self.routes.ending.front().copied()
     }
