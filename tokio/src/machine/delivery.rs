@@ -1,7 +1,7 @@
 //! Takes a MESSAGE to its subscription's queue or to its request.
 
-use stomp_proto::CloseReason;
-use stomp_proto::client::Message;
+use stomp_proto::client::{Deviation, Message, Tolerance};
+use stomp_proto::{CloseReason, Command, ProtocolError, Version};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -10,7 +10,7 @@ use super::replies::REPLY_QUEUE;
 use super::session::events::Routed;
 use super::{Machine, Progress};
 use crate::handoff::message_queue::{Put, ReceivedMessage};
-use crate::profile::SubscribeOptions;
+use crate::profile::{Acking, SubscribeOptions};
 
 impl Machine {
     pub(super) fn deliver(&mut self, message: Message, now: Instant) {
@@ -100,5 +100,33 @@ impl Machine {
                  set `prefetch({needed})`"
             );
         }
+    }
+
+    /// Fails if the application has asked for acknowledgements, and the message lacks a header that
+    /// they need. Without a chosen mode, it may as well be a server that knows only `auto`.
+    ///
+    /// The core accepts every such frame, because the answer depends on how the application has
+    /// subscribed.
+    fn check_missing_ack(&self, key: Key, message: &Message) -> Result<(), ProtocolError> {
+        if !message.deviations().any(|deviation| deviation == Deviation::MissingAck) {
+            return Ok(());
+        }
+        let (Some(session), Some(subscription)) =
+            (self.connection.session(), self.subscriptions.get(key))
+        else {
+            return Ok(());
+        };
+        let is_default = subscription.options.acking == Acking::Required;
+        let ends_browsing = message.header("browser").as_deref() == Some("end")
+            && self.settings.leniency.browser_end_without_ack == Tolerance::Accept;
+        if is_default || ends_browsing || session.peer.endpoint().omits_ack_header {
+            return Ok(());
+        }
+        let name = match session.protocol.version() {
+            Some(Version::V1_2) => "ack",
+            _ if message.header("message-id").is_none() => "message-id",
+            _ => "subscription",
+        };
+        Err(ProtocolError::MissingHeader { command: Command::Message, name })
     }
 }
