@@ -30,12 +30,19 @@ pub struct State {
     pub connected_frame: Option<Frame>,
     pub(crate) connected_body: ConnectedBody,
     /// Whether the broker sent the receipt for DISCONNECT, which proves that it received every
-    /// frame of the last session. It may still refuse a message, which only that message's
-    /// [receipt](crate::Config::receipts) rules out.
+    /// frame of the last session. It is `false` until the status is [`Status::Closed`].
     ///
-    /// If it is `false` after `disconnect`, [`last_error`](Self::last_error) has the reason, unless
-    /// there was no session or the broker closed the connection normally. RabbitMQ's WebSocket ends
-    /// with an error if messages arrive during DISCONNECT.
+    /// If it stays `false`, [`last_error`](Self::last_error) has the reason, unless there was no
+    /// session or the broker closed the connection normally. A WebSocket that ends without a Close
+    /// message, or with a code other than 1000, is an error. RabbitMQ's does that if messages
+    /// arrive during DISCONNECT.
+    ///
+    /// It proves nothing about earlier sessions. [`flush`](crate::Client::flush) reports frames
+    /// that one of them left unwritten.
+    ///
+    /// Received does not mean accepted: RabbitMQ can confirm DISCONNECT before it refuses a message
+    /// to a missing exchange. To learn the outcome of a message, request its
+    /// [receipt](crate::Config::receipts).
     pub is_disconnect_confirmed: bool,
 }
 

@@ -12,8 +12,9 @@ use crate::error::{EndReason, message_and_explanation, refusal};
 #[non_exhaustive]
 pub enum SubscriptionStatus {
     /// The broker has confirmed the subscription in the current session. Without
-    /// [receipts](crate::Subscribe::receipt), or on Spring after 10 s without an answer, this only
-    /// means that SUBSCRIBE is queued.
+    /// [receipts](crate::Subscribe::receipt), or on Spring after
+    /// [10 s without an answer](crate::Config::resubscribe_timeout), this only means that SUBSCRIBE
+    /// is queued.
     Active,
     /// The session was lost. The client waits for the next one, or for the broker to confirm the
     /// subscription in it.

@@ -58,7 +58,9 @@ impl Config {
     /// [`websocket_headers_from`](Self::websocket_headers_from) and after it, within the
     /// [`connect_timeout`](Self::connect_timeout).
     ///
-    /// The client does not log the values, but reports an ERROR frame as the server sent it.
+    /// The client does not log the values, and errors omit
+    /// [a server's text](ConnectError::server_text) that could repeat them. It reports an ERROR
+    /// frame as the server sent it.
     pub fn websocket_query_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,

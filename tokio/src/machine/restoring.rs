@@ -1,18 +1,7 @@
 //! Restores the subscriptions in a new session: the wanted ones at once, and the suspects in turns.
-
-// A subscription without a receipt is a possible cause of an ERROR until its first message or the
-// `ANSWER_TIMEOUT`, unless another frame is unconfirmed. After two such sessions, the possible causes
-// take turns alone.
-//
-// Behind Spring's relay, a refusal ends a subscription only if no other frame can be its cause.
-// Otherwise each unconfirmed subscription takes at least one turn, which has these limits:
-//
-// * Each retry of the refused one delays the later turns, by up to `Backoff::longest`.
-// * An unanswered SUBSCRIBE becomes active, but remains a possible cause of a later refusal. If
-//   Spring's ERROR takes longer than `ANSWER_TIMEOUT`, a `resubscribe_timeout` below that delay can
-//   end an allowed subscription.
-// * The refused one may stay unidentified if the application keeps acknowledging, or keeps sending
-//   without receipts or without a pause. It then ends with `NotRenewed` at its timeout.
+//!
+//! The docs of [`Config::resubscribe_timeout`](crate::Config::resubscribe_timeout) and
+//! [`Subscribe::receipt`](crate::Subscribe::receipt) have the rules of the turns, and their limits.
 
 use core::time::Duration;
 use std::sync::Arc;

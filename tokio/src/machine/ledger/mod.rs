@@ -20,9 +20,7 @@ use crate::error::CallError;
 
 /// After this many [suspicious losses](Ledger::suspicious_losses), a suspect that times out is
 /// assumed to be what ends the sessions. `TimedOut` would invite its sender to retry forever.
-// With `Config::recommended`, that delays the later messages by up to a minute, or 3.5 minutes if
-// the back-off is already at its maximum. Each address that does not answer adds up to six times
-// the `connect_timeout`.
+/// The docs of [`Resend::AtLeastOnce`](crate::Resend::AtLeastOnce) have the delays that follow.
 const MAX_SUSPICIOUS_LOSSES: u8 = 5;
 
 #[derive(Default)]

@@ -4,17 +4,9 @@
 //! RabbitMQ keeps them with the connection after UNSUBSCRIBE. It refuses a NACK after that frame,
 //! and delivers the message again after an earlier one. NACKs in a transaction that is committed
 //! after UNSUBSCRIBE avoid both.
-
-// These messages still wait for the end of the connection:
-//
-// * other messages that were taken, those that were in flight, and those beyond `MAX_RETURNED`;
-// * those of a subscription that overflowed, that goes through Spring's relay, or that is in
-//   `client` mode on stomp-broker;
-// * those of a subscription that ends while the server allows no more open transactions;
-// * a quorum queue's first message that fails `is_safe_to_nack`, and all later ones.
-//
-// According to RabbitMQ's source, a quorum queue can reorder returned messages: 4.2 puts them at
-// the back if the queue has no delivery limit, and on 4.3 a delayed-retry policy delays them.
+//!
+//! The docs of [`Subscription`](crate::Subscription#returned-messages) list the messages that still
+//! wait for the end of the connection.
 
 use std::collections::BTreeMap;
 
