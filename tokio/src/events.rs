@@ -60,7 +60,7 @@ pub enum Status {
         /// The negotiated STOMP version.
         version: Version,
     },
-    /// The client disconnected or gave up reconnecting.
+    /// The client disconnected or gave up reconnecting, or its tokio runtime was shut down.
     Closed,
 }
 
@@ -130,6 +130,7 @@ pub enum ConnectionEvent {
         /// The reason the attempt failed.
         error: Arc<ConnectError>,
     },
-    /// The client disconnected or gave up reconnecting. This is the last event.
+    /// The client disconnected or gave up reconnecting, or its tokio runtime was shut down. This is
+    /// the last event.
     Closed,
 }

@@ -30,9 +30,9 @@ impl Config {
     /// Sets a function that supplies [headers](Self::websocket_header) for the HTTP request that
     /// opens a WebSocket. They replace fixed ones of the same name.
     ///
-    /// It runs for each attempt and can fail it, like [`credentials`](Self::credentials). It runs
-    /// after that and [`headers_from`](Self::headers_from), so fetch a shared token in
-    /// `headers_from`.
+    /// Like the function of [`credentials`](Self::credentials), it runs for each attempt, can fail
+    /// it, and must not block. It runs after that one and [`headers_from`](Self::headers_from), so
+    /// fetch a shared token in `headers_from`.
     pub fn websocket_headers_from<F, R>(mut self, source: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
@@ -56,7 +56,7 @@ impl Config {
     ///
     /// Return them unencoded. The function runs like
     /// [`websocket_headers_from`](Self::websocket_headers_from) and after it, within the
-    /// [`connect_timeout`](Self::connect_timeout).
+    /// [`connect_timeout`](Self::connect_timeout). It must not block either.
     ///
     /// The client does not log the values, and errors omit
     /// [a server's text](ConnectError::server_text) that could repeat them. It reports an ERROR
