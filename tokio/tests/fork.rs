@@ -3,7 +3,8 @@
 //! This is a program of its own, because a child inherits the locks that other tests hold. macOS does
 //! not support a fork of a process with threads.
 
-#![cfg(all(test, target_os = "linux"))]
+#![cfg(test)]
+#![cfg(target_os = "linux")]
 
 use std::io::{BufReader, Write};
 use std::net::TcpListener;

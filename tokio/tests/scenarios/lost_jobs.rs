@@ -225,7 +225,7 @@ async fn session_that_is_lost_after_the_first_attempt_counts_half() {
             [(5, Some(FAILED), 0, 0), (5, None, 0, 0), (6, Some(FAILED), 0, 1), (6, None, 1, 0)]
         {
             let jobs = Jobs::new(&["job"]).await;
-            let calls = Cell::new(0);
+            let calls = Cell::new(0_u32);
             let worker = jobs.worker(9000).attempts(5).backoff(backoff(100, 100));
             let run = dead_letter.into_iter().fold(worker, Worker::dead_letter).run(async |_| {
                 calls.set(calls.get() + 1);
@@ -238,7 +238,7 @@ async fn session_that_is_lost_after_the_first_attempt_counts_half() {
                         sleep(secs(10)).await;
                         broker.cut();
                     });
-                } else if calls.get() % 2 == 0 {
+                } else if calls.get().is_multiple_of(2) {
                     return cut_and_fail(&jobs.broker).await;
                 }
                 Err(FAILURE)
