@@ -547,12 +547,17 @@ async fn assert_standby_continues(url: &str, queue: &str, redelivers: bool) {
 /// In the virtual host `full-queues`, both of the worker's output queues hold one message.
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ and STOMP_GATEWAY, and the policies of tests/interop"]
-async fn the_worker_moves_a_job_whose_result_queue_is_full_or_exits_without_losing_it() {
-    for server in ["RABBITMQ", "GATEWAY"] {
+async fn the_worker_loses_no_job_when_its_output_queues_are_full() {
+    assert_worker_waits_for_free_space(&url("RABBITMQ").replace("%2F", "full-queues")).await;
+    // Each job fails for good: RabbitMQ's because it is not UTF-8, and the others because stomp-broker
+    // refuses their results with an ERROR. Only one dead letter fits.
+    for (server, jobs) in [("RABBITMQ", [b"\xffa", b"\xffb"]), ("GATEWAY", [b"ja", b"jb"])] {
         let url = url(server).replace("%2F", "full-queues");
         let client = connect(&url).await;
         send_jobs(&client, "/queue/results", &["earlier"]).await;
-        send_jobs(&client, "/queue/jobs", &["one", "two"]).await;
+        for job in jobs {
+            client.send("/queue/jobs").body(&job[..]).await.unwrap();
+        }
         let error = with_timeout(run_worker(config_for(&url))).await.unwrap_err();
         match (server, error.downcast_ref::<WorkerError<BoxError>>()) {
             (
@@ -572,7 +577,26 @@ async fn the_worker_moves_a_job_whose_result_queue_is_full_or_exits_without_losi
             messages.unsubscribe().await.unwrap();
         }
         bodies.sort();
-        assert_eq!(bodies, ["earlier", "one", "two"], "{server}");
+        assert_eq!(bodies, [&b"earlier"[..], jobs[0], jobs[1]], "{server}");
         client.disconnect().await;
     }
+}
+
+/// RabbitMQ refuses a result for a full queue without an ERROR, so the worker retries its job.
+async fn assert_worker_waits_for_free_space(url: &str) {
+    let client = connect(url).await;
+    send_jobs(&client, "/queue/results", &["earlier"]).await;
+    send_jobs(&client, "/queue/jobs", &["one"]).await;
+    let free_space = async {
+        // Five attempts would have ended by now.
+        sleep(Duration::from_secs(5)).await;
+        let mut results = client.subscribe("/queue/results").await.unwrap();
+        for expected in ["earlier", "ONE"] {
+            assert_eq!(take(&mut results).await.body(), expected);
+        }
+        results.unsubscribe().await.unwrap();
+    };
+    worker::work(config_for(url), "/queue/jobs", free_space).await.unwrap();
+    assert_eq!(remaining_jobs(&client, "/queue/jobs").await, [""; 0]);
+    client.disconnect().await;
 }

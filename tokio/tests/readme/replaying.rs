@@ -110,3 +110,17 @@ async fn letters_reach_a_queue_of_any_kind_or_stay() {
     });
     futures_util::future::join_all(checks).await;
 }
+
+#[tokio::test]
+#[ignore = "needs STOMP_RABBITMQ, and the users of tests/interop"]
+async fn letters_stay_if_the_check_deletes_an_auto_delete_queue() {
+    let url = url("RABBITMQ");
+    let queue = format!("/queue/replay-{}", fastrand::u64(..));
+    let failed = format!("{queue}.failed");
+    let client = connect(&url).await;
+    client.send(&queue).header("auto-delete", "true").await.unwrap();
+    send_letters(&client, &failed, &format!("/amq{queue}")).await;
+    let url = url.replace("guest:guest", "operator:operator");
+    run(&url, &[&format!("/amq{failed}")]).await.unwrap_err();
+    assert_eq!(remaining_jobs(&client, &failed).await.len(), LETTERS);
+}
