@@ -113,7 +113,8 @@ impl<'a> SubscribeRequest<'a> {
     /// provides no flow control in `auto` mode. With message groups or selectors, a prefetch of 1 can
     /// [stall the other subscribers](crate::guide::brokers#one-busy-worker-stalls-the-others).
     ///
-    /// Artemis delivers fewer than `count` messages if they exceed 1 KiB each, including their headers.
+    /// Artemis counts bytes, at 1 KiB for each message, including its headers. It delivers more than
+    /// `count` messages if they are smaller, and fewer if they are larger.
     /// So if you acknowledge in batches, also finish a partial batch after a timeout, or the
     /// subscription stalls.
     ///
