@@ -38,7 +38,7 @@ def check_full_disk(folder: Path, ports: Ports) -> None:
         with artemis(folder, ports):
             worker.wait_until_done(jobs)
             # The guide says that a full queue, unlike a full disk, makes a dead letter at once.
-            _wait_for_refusal(port, b"/queue/limited", b"is full")
+            _wait_for_refusal(port, b"/queue/limited", b"AMQ339011")
             fill(port, JOBS, [b"refused"], b"reply-to:/queue/limited\n")
             worker.wait_for(lambda output: b"attempt=1 error=\"broker refused" in output)
             worker.stop()
