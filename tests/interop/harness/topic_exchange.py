@@ -7,7 +7,7 @@ from pathlib import Path
 
 from harness import probe
 from harness.ports import Ports
-from harness.process import ProcessError
+from harness.process import HANG_TIMEOUT, ProcessError
 from peers.broker import broker
 from peers.rabbitmq import TOPIC_EXCHANGE, rabbitmq
 
@@ -19,7 +19,7 @@ class Session:
     """A connection that uses raw frames."""
 
     def __init__(self, port: int) -> None:
-        self.wire = socket.create_connection(("127.0.0.1", port), timeout=probe.TIMEOUT)
+        self.wire = socket.create_connection(("127.0.0.1", port), timeout=HANG_TIMEOUT)
         self.frames = probe.frames(self.wire.makefile("rb"))
         self.bodies: list[bytes] = []
         self.request("CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n", b"CONNECTED")
