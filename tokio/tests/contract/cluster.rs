@@ -33,6 +33,8 @@ const CONCURRENCY: usize = 4;
 const PROGRESS: usize = 100;
 /// A step can wait this long for the timeouts after which clients and nodes give up on a frozen node.
 const FAILOVER: Duration = Duration::from_secs(180);
+/// The delays between the worker's 30 attempts add up to at most this.
+const ALL_ATTEMPTS: Duration = Duration::from_mins(11);
 /// No fault hits this node. The results are counted there.
 const HEALTHY_NODE: usize = 2;
 
@@ -175,12 +177,15 @@ impl Case {
         wait_for(&self.tally, &self.name(), "new results", has_resumed).await;
     }
 
-    /// Checks that the worker sets a job aside if its requester's node is down, and continues.
+    /// Checks that the worker continues if a requester's node is down, and sets that job aside in the
+    /// end. RabbitMQ refuses the reply without an ERROR, so the job first uses all its attempts.
     async fn skips_undeliverable_reply(&self) {
         let job = take_job_number(&self.tally);
         let send = self.sender.send("/queue/jobs").header("reply-to", self.reply_to.as_str());
         send.header("persistent", "true").body(job.to_string()).await.unwrap();
+        self.resumes().await;
         let has_failed = |tally: &Tally| tally.failed.contains(&job);
+        let _ = timeout(ALL_ATTEMPTS, self.tally.subscribe().wait_for(has_failed)).await;
         wait_for(&self.tally, &self.name(), "the job in jobs.failed", has_failed).await;
         self.resumes().await;
     }
