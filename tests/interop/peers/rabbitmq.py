@@ -26,7 +26,7 @@ ESCAPED_LOGIN = ("es:caped", r"pa:ss\c")
 # The system login and the client login of spring_app/notifier/Notifier.java.
 RELAY_LOGINS = (("app", "app-secret"), ("web", "web-secret"))
 # The contract suite selects one of these by the end of a queue's name, because STOMP cannot declare it.
-DELIVERY_LIMITS = (1, 2, 5, 20)
+DELIVERY_LIMITS = (1, 2, 3, 5, 20)
 # For the recipes: in this virtual host, the worker's output queues refuse a second message.
 FULL_HOST = "full-queues"
 # For the recipes: in this virtual host, a queue is a quorum queue by default.

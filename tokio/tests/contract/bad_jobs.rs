@@ -11,7 +11,7 @@ use core::time::Duration;
 use std::panic::resume_unwind;
 
 use futures_util::FutureExt;
-use stomp_tokio::{Client, Message, SendError, Worker};
+use stomp_tokio::{Backoff, Client, Message, SendError, Worker};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -373,5 +373,44 @@ fn jobs_of_a_crashing_worker_become_dead_letters_before_a_quorum_queue_deletes_t
         let started = run.progress.borrow().started.clone();
         ensure(started.is_empty(), "these jobs have run", started)?;
         run.ends_with_dead(0..JOBS).await
+    });
+}
+
+#[test]
+#[ignore = "needs STOMP_RABBITMQ"]
+fn three_cuts_spare_a_retried_job_unless_its_queue_may_delete_it() {
+    const RETRY: Duration = Duration::from_millis(20);
+    run_over_tcp(&[RabbitMq], async |f| {
+        for (kind, cuts, dead) in [("classic", 3, 0), ("quorum", 2, 0), ("quorum", 3, JOBS)] {
+            let limit = if kind == "quorum" { "-delivery-limit-3" } else { "" };
+            let queue = queue_of_type(f, &format!("{}-{kind}-{cuts}{limit}", f.queue), kind).await;
+            let run = Run::with_queues(f, &queue, &f.results).await;
+            run.send_jobs().await;
+            let script = async {
+                for cut in 1..=cuts {
+                    run.all_have_started().await;
+                    f.go_offline(&run.client).await;
+                    // The old copies end before the new ones arrive.
+                    sleep(10 * RETRY).await;
+                    run.progress.send_modify(|progress| progress.started.clear());
+                    if cut == cuts {
+                        run.go_on();
+                    }
+                    f.go_online(&run.client).await;
+                }
+                run.take_letters(dead).await;
+                run.all_have_ended().await;
+            };
+            let backoff = Backoff { first: RETRY, longest: RETRY, ..Backoff::default() };
+            let work = run.worker(script).attempts(u32::MAX).backoff(backoff).run(async |job| {
+                run.start(job);
+                ensure(run.progress.borrow().may_go_on, "the database is unreachable", ())?;
+                run.finish(job);
+                Ok::<_, String>(())
+            });
+            work.await.map_err(|error| error.to_string())?;
+            run.ends_with_dead(0..dead).await?;
+        }
+        Ok(())
     });
 }

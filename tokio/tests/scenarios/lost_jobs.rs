@@ -251,3 +251,50 @@ async fn session_that_is_lost_after_the_first_attempt_counts_half() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn every_lost_session_counts_in_full_if_the_queue_counts_deliveries() {
+    for (is_quorum, cuts, dead_letter, expected) in [
+        (false, 3, Some(FAILED), "ACK:a"),
+        (false, 3, None, "ACK:a"),
+        (true, 2, Some(FAILED), "ACK:a"),
+        (true, 2, None, "ACK:a"),
+        (true, 3, Some(FAILED), "SEND ACK:a"),
+        (true, 3, None, "stopped"),
+    ] {
+        // A first delivery does not show the type of its queue.
+        let headers = |count: u32| match count {
+            0 => String::new(),
+            _ if is_quorum => format!("redelivered:true\nx-delivery-count:{count}\n"),
+            _ => "redelivered:true\n".to_owned(),
+        };
+        let (client, mut peer, mut connection) = start_as(config(), ACTIVEMQ).await;
+        let is_down = Cell::new(true);
+        let worker = client.subscribe(QUEUE).worker().attempts(5).backoff(backoff(10, 10));
+        let worker = dead_letter.into_iter().fold(worker, Worker::dead_letter);
+        let run = worker.run(async |_| if is_down.get() { Err(FAILURE) } else { Ok(()) });
+        let script = async {
+            connection.confirm().await;
+            for count in 0..cuts {
+                connection.deliver_with("1", "a", &headers(count)).await;
+                sleep(secs(1)).await;
+                connection.close().await;
+                connection = peer.accept_as(ACTIVEMQ).await;
+                connection.confirm().await;
+                sleep(secs(20)).await;
+            }
+            is_down.set(false);
+            connection.deliver_with("1", "a", &headers(cuts)).await;
+            sleep(secs(1)).await;
+            confirm_all(&mut connection).await
+        };
+        let outcome = tokio::select! {
+            result = run => {
+                assert!(matches!(result, Err(WorkerError::Job(FAILURE))), "{result:?}");
+                "stopped".to_owned()
+            }
+            frames = script => frames,
+        };
+        assert_eq!(outcome, expected, "quorum: {is_quorum}, cuts: {cuts}");
+    }
+}
