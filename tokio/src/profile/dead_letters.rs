@@ -10,6 +10,8 @@ pub(crate) struct DeadLetterRules {
     /// Whether the server may be an Artemis that hides its name. That would confirm a letter without
     /// a routing type, and discard it as a topic does.
     pub(crate) needs_anycast: bool,
+    /// Whether every queue has a delivery limit, so that a letter must be written before that.
+    pub(crate) limits_deliveries: bool,
 }
 
 impl Peer {
@@ -21,6 +23,7 @@ impl Peer {
                 Profile::RabbitMq | Profile::StompBroker
             ),
             needs_anycast: self.profile() == Profile::Generic,
+            limits_deliveries: self.broker().has_low_delivery_limit,
         }
     }
 }

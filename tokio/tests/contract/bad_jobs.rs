@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use crate::fixture::{Audit, Fixture, Verdict, ensure, ensure_one_session, fill, number};
 use crate::reconnecting::queue_of_type;
 use crate::runner::{run_only, run_over_tcp};
-use crate::server::Server::{RabbitMq, Spring, StompBroker, Testing};
+use crate::server::Server::{ActiveMq, Artemis, RabbitMq, Spring, StompBroker, Testing};
 
 const JOBS: u32 = 8;
 /// Longer than a connection for dead letters stays open.
@@ -377,11 +377,15 @@ fn jobs_of_a_crashing_worker_become_dead_letters_before_a_quorum_queue_deletes_t
 }
 
 #[test]
-#[ignore = "needs STOMP_RABBITMQ"]
-fn three_cuts_spare_a_retried_job_unless_its_queue_may_delete_it() {
+fn three_cuts_spare_a_retried_job_unless_its_queue_has_a_delivery_limit() {
     const RETRY: Duration = Duration::from_millis(20);
-    run_over_tcp(&[RabbitMq], async |f| {
-        for (kind, cuts, dead) in [("classic", 3, 0), ("quorum", 2, 0), ("quorum", 3, JOBS)] {
+    run_over_tcp(&[RabbitMq, ActiveMq, Artemis, StompBroker, Testing], async |f| {
+        let cases = match f.server {
+            RabbitMq => vec![("classic", 3, 0), ("quorum", 2, 0), ("quorum", 3, JOBS)],
+            Artemis => vec![("own", 2, 0), ("own", 3, JOBS)],
+            _ => vec![("own", 3, 0)],
+        };
+        for (kind, cuts, dead) in cases {
             let limit = if kind == "quorum" { "-delivery-limit-3" } else { "" };
             let queue = queue_of_type(f, &format!("{}-{kind}-{cuts}{limit}", f.queue), kind).await;
             let run = Run::with_queues(f, &queue, &f.results).await;

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::acknowledgements::confirm_all;
 use crate::default_mode::{Choice, QUEUE};
-use crate::peer::{ACTIVEMQ, config, run_until_idle, secs, start_as};
+use crate::peer::{ACTIVEMQ, ARTEMIS, config, run_until_idle, secs, start_as};
 use crate::worker::{FAILED, FAILURE, Jobs, backoff};
 
 /// Ends the session of a job, and fails.
@@ -253,14 +253,18 @@ async fn session_that_is_lost_after_the_first_attempt_counts_half() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_lost_session_counts_in_full_if_the_queue_counts_deliveries() {
-    for (is_quorum, cuts, dead_letter, expected) in [
-        (false, 3, Some(FAILED), "ACK:a"),
-        (false, 3, None, "ACK:a"),
-        (true, 2, Some(FAILED), "ACK:a"),
-        (true, 2, None, "ACK:a"),
-        (true, 3, Some(FAILED), "SEND ACK:a"),
-        (true, 3, None, "stopped"),
+async fn every_lost_session_counts_in_full_if_the_queue_has_a_delivery_limit() {
+    for (server, is_quorum, cuts, dead_letter, expected) in [
+        (ACTIVEMQ, false, 3, Some(FAILED), "ACK:a"),
+        (ACTIVEMQ, false, 3, None, "ACK:a"),
+        (ACTIVEMQ, true, 2, Some(FAILED), "ACK:a"),
+        (ACTIVEMQ, true, 2, None, "ACK:a"),
+        (ACTIVEMQ, true, 3, Some(FAILED), "SEND ACK:a"),
+        (ACTIVEMQ, true, 3, None, "stopped"),
+        (ARTEMIS, false, 2, Some(FAILED), "ACK:a"),
+        (ARTEMIS, false, 2, None, "ACK:a"),
+        (ARTEMIS, false, 3, Some(FAILED), "SEND ACK:a"),
+        (ARTEMIS, false, 3, None, "stopped"),
     ] {
         // A first delivery does not show the type of its queue.
         let headers = |count: u32| match count {
@@ -268,7 +272,7 @@ async fn every_lost_session_counts_in_full_if_the_queue_counts_deliveries() {
             _ if is_quorum => format!("redelivered:true\nx-delivery-count:{count}\n"),
             _ => "redelivered:true\n".to_owned(),
         };
-        let (client, mut peer, mut connection) = start_as(config(), ACTIVEMQ).await;
+        let (client, mut peer, mut connection) = start_as(config(), server).await;
         let is_down = Cell::new(true);
         let worker = client.subscribe(QUEUE).worker().attempts(5).backoff(backoff(10, 10));
         let worker = dead_letter.into_iter().fold(worker, Worker::dead_letter);
@@ -279,7 +283,7 @@ async fn every_lost_session_counts_in_full_if_the_queue_counts_deliveries() {
                 connection.deliver_with("1", "a", &headers(count)).await;
                 sleep(secs(1)).await;
                 connection.close().await;
-                connection = peer.accept_as(ACTIVEMQ).await;
+                connection = peer.accept_as(server).await;
                 connection.confirm().await;
                 sleep(secs(20)).await;
             }
@@ -295,6 +299,6 @@ async fn every_lost_session_counts_in_full_if_the_queue_counts_deliveries() {
             }
             frames = script => frames,
         };
-        assert_eq!(outcome, expected, "quorum: {is_quorum}, cuts: {cuts}");
+        assert_eq!(outcome, expected, "{server}quorum: {is_quorum}, cuts: {cuts}");
     }
 }
