@@ -1,7 +1,9 @@
 """Fills and empties queues without this project's code."""
 
 import socket
+import time
 import uuid
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
@@ -21,15 +23,25 @@ def fill(port: int, queue: bytes, bodies: Iterable[bytes], headers: bytes = b"")
             _expect(frames, b"RECEIPT")
 
 
-def drain(port: int, destination: bytes) -> list[bytes]:
-    """Empties a queue, or the durable subscription of a topic, and returns the bodies."""
+def drain(port: int, destination: bytes, expected: Iterable[bytes] = ()) -> list[bytes]:
+    """Empties a queue, or the durable subscription of a topic, and returns the bodies.
+
+    A marker shows where the queue ends. Brokers requeue the messages of a closed session asynchronously, so those can
+    follow the marker. This therefore reads on until it has the `expected` bodies, or for `HANG_TIMEOUT`.
+    """
     headers = DURABLE if destination.startswith(b"/topic/") else b"subscription-type:ANYCAST\n"
     # A broker can bring back the marker of an earlier call after a kill.
     marker = uuid.uuid4().hex.encode()
+    wanted, deadline = Counter(expected), time.monotonic() + HANG_TIMEOUT
+    bodies: list[bytes] = []
     with _session(port) as (wire, frames):
         wire.sendall(b"SUBSCRIBE\nid:audit\ndestination:%b\n%b\n\0" % (destination, headers))
-        wire.sendall(_send(destination, marker))
-        return list(iter(lambda: _expect(frames, b"MESSAGE"), marker))
+        while True:
+            wire.sendall(_send(destination, marker))
+            bodies += iter(lambda: _expect(frames, b"MESSAGE"), marker)
+            if wanted <= Counter(bodies) or time.monotonic() > deadline:
+                return bodies
+            time.sleep(0.1)
 
 
 @contextmanager

@@ -44,10 +44,11 @@ def service_across_restart(name: str, port: int) -> Iterator[Callable[[], None]]
             service.terminate()
             service.wait()
 
-    left = set(drain(port, ORDERS)) & set(orders)
     copies = Counter(drain(port, COPIES))
     results = Counter(body.lower() for body in drain(port, RESULTS))
-    lost = [order for order in orders if order not in left and not (copies[order] and results[order])]
+    unfinished = [order for order in orders if not (copies[order] and results[order])]
+    left = set(drain(port, ORDERS, unfinished)) & set(orders)
+    lost = [order for order in unfinished if order not in left]
     repeated = sum(results[order] > 1 for order in orders)
     counts = f"{COUNT} orders: {len(left)} left, {len(lost)} without a copy or a result, {repeated} repeated"
     # Repeats are allowed, because a killed broker can forget its last ACKs.

@@ -2,14 +2,14 @@
 
 import os
 import signal
-import socket
 import subprocess
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from harness import place, probe
+from harness import place
 from harness.process import HANG_TIMEOUT, ProcessError, output_of
+from harness.queues import drain
 
 PROGRAMS = place.TARGET / "debug"
 # The guide's programs have no other.
@@ -33,9 +33,11 @@ def orders_across_restart(name: str, port: int) -> Iterator[None]:
     handled = _work_until_killed(address)
     yield
     handled += _run(PROGRAMS / "examples" / "client", address, "subscribe", QUEUE, "--count", 1, *LOGIN).split()[-1:]
-    left = _drain(port)
+    sent = Counter(LARGE_ORDERS + SMALL_ORDERS)
+    unhandled = [order.encode() for order in (sent - Counter(handled)).elements()]
+    left = [body.decode() for body in drain(port, QUEUE.encode(), unhandled)]
 
-    sent, found = Counter(LARGE_ORDERS + SMALL_ORDERS), Counter(handled + left)
+    found = Counter(handled + left)
     lost, repeated = (sent - found).total(), (found - sent).total()
     counts = f"{sent.total()} orders: {len(handled)} handled, {len(left)} left, {lost} lost, {repeated} repeated"
     # Repeats are allowed, because a killed broker can forget its last ACKs.
@@ -60,24 +62,3 @@ def _work_until_killed(address: str) -> list[str]:
         os.killpg(worker.pid, signal.SIGKILL)
         lines += worker.stdout.readlines()
     return [line.strip('b"\n') for line in lines if line.endswith("\n")]
-
-
-def _drain(port: int) -> list[str]:
-    """Empties the queue without this project's code, and returns its bodies."""
-    queue = QUEUE.encode()
-    with socket.create_connection(("127.0.0.1", port), timeout=HANG_TIMEOUT) as wire:
-        frames = probe.frames(wire.makefile("rb"))
-        wire.sendall(b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0")
-        next(frames)
-        wire.sendall(
-            b"SEND\ndestination:%b\ndestination-type:ANYCAST\npersistent:true\n\n%b\0"
-            b"SUBSCRIBE\nid:0\ndestination:%b\nsubscription-type:ANYCAST\n\n\0" % (queue, probe.LAST, queue)
-        )
-        bodies = []
-        for command, headers, body in frames:
-            if command != b"MESSAGE":
-                raise ProcessError(f"{QUEUE} cannot be read: {headers}")
-            if body == probe.LAST:
-                break
-            bodies.append(body.decode())
-        return bodies
