@@ -1,0 +1,85 @@
+//! Writes the headers that a SEND takes from a received frame.
+
+use super::broker::BrokerKind;
+use super::forwarding::CopyFilter;
+use super::request::SendRequest;
+use crate::codec::{EncodeError, HeadWriter};
+use crate::frame::{Command, Frame, name};
+
+/// A relayed SEND omits the headers that a session owns in this command. Unlike those of SEND, they
+/// include the ones with which a broker identifies a message.
+pub(super) const RELAY_OWNER: Command = Command::Message;
+
+pub(super) static RELAYED: Rules =
+    Rules { has_destination: has_own_destination, write: write_relayed };
+pub(super) static FORWARDED: Rules =
+    Rules { has_destination: has_own_destination, write: write_forwarded };
+
+/// The frame that a request relays or forwards.
+#[derive(Clone, Copy)]
+pub(super) struct Original<'a> {
+    pub(super) frame: &'a Frame,
+    pub(super) rules: &'static Rules,
+}
+
+/// How a SEND uses its original. As pointers, the functions stay out of firmware that only sends new
+/// messages.
+pub(super) struct Rules {
+    /// Returns whether the frame supplies a destination, for a request that has none.
+    pub(super) has_destination: fn(&Frame, BrokerKind) -> bool,
+    /// Writes the headers that the SEND takes from the frame.
+    pub(super) write: WriteHeaders,
+}
+
+type WriteHeaders =
+    fn(&SendRequest<'_>, &Frame, BrokerKind, &mut HeadWriter<'_>) -> Result<(), EncodeError>;
+
+fn has_own_destination(frame: &Frame, _: BrokerKind) -> bool {
+    frame.headers().find(name::DESTINATION).is_some_and(|header| !header.raw_value().is_empty())
+}
+
+/// Writes the headers that a [relayed](SendRequest::relay) frame keeps.
+fn write_relayed(
+    request: &SendRequest<'_>,
+    frame: &Frame,
+    _: BrokerKind,
+    head: &mut HeadWriter<'_>,
+) -> Result<(), EncodeError> {
+    let original = frame.headers().find(name::DESTINATION);
+    if let (None, Some(original)) = (request.destination, original) {
+        head.entry(original)?;
+    }
+    // The type of a queue's message would make Artemis turn the topic into a queue for good. The type
+    // of a SEND is its sender's choice.
+    let omits_anycast = frame.command() == Command::Message
+        && request.destination.is_some_and(|destination| destination.starts_with("/topic/"));
+    for (_, header) in request.headers.retained_from(frame, RELAY_OWNER) {
+        if omits_anycast && header.name() == "destination-type" && header.value() == "ANYCAST" {
+            continue;
+        }
+        head.entry(header)?;
+    }
+    Ok(())
+}
+
+/// Writes the additions of a new message, and the headers that a [forwarded](SendRequest::forward) one
+/// keeps. They are selected only now, because the caller can still replace the destination.
+fn write_forwarded(
+    request: &SendRequest<'_>,
+    frame: &Frame,
+    broker: BrokerKind,
+    head: &mut HeadWriter<'_>,
+) -> Result<(), EncodeError> {
+    // Also for an unidentified broker, where the copy of a persistent message would otherwise be transient.
+    request.write_additions(broker, head);
+    let destination = request.destination.unwrap_or_default();
+    let has_added_type = broker.needs_anycast(destination);
+    let filter = CopyFilter::new(frame, destination);
+    for (_, header) in request.headers.retained_from(frame, RELAY_OWNER) {
+        let is_replaced = has_added_type && header.name() == "destination-type";
+        if filter.keeps(header) && !is_replaced {
+            head.entry(header)?;
+        }
+    }
+    Ok(())
+}
