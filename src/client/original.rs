@@ -1,6 +1,6 @@
 //! Writes the headers that a SEND takes from a received frame.
 
-use super::broker::BrokerKind;
+use super::broker::{BrokerKind, PRIORITY};
 use super::forwarding::CopyFilter;
 use super::request::SendRequest;
 use crate::codec::{EncodeError, HeadWriter};
@@ -11,9 +11,9 @@ use crate::frame::{Command, Frame, name};
 pub(super) const RELAY_OWNER: Command = Command::Message;
 
 pub(super) static RELAYED: Rules =
-    Rules { has_destination: has_own_destination, write: write_relayed };
+    Rules { has_destination: has_own_destination, write: write_relayed, is_verbatim: true };
 pub(super) static FORWARDED: Rules =
-    Rules { has_destination: has_own_destination, write: write_forwarded };
+    Rules { has_destination: has_own_destination, write: write_forwarded, is_verbatim: false };
 
 /// The frame that a request relays or forwards.
 #[derive(Clone, Copy)]
@@ -29,6 +29,8 @@ pub(super) struct Rules {
     pub(super) has_destination: fn(&Frame, BrokerKind) -> bool,
     /// Writes the headers that the SEND takes from the frame.
     pub(super) write: WriteHeaders,
+    /// Whether the caller's own headers stay as they are, whatever the broker needs.
+    pub(super) is_verbatim: bool,
 }
 
 type WriteHeaders =
@@ -77,7 +79,14 @@ fn write_forwarded(
     let filter = CopyFilter::new(frame, destination);
     for (_, header) in request.headers.retained_from(frame, RELAY_OWNER) {
         let is_replaced = has_added_type && header.name() == "destination-type";
-        if filter.keeps(header) && !is_replaced {
+        if !filter.keeps(header) || is_replaced {
+            continue;
+        }
+        if header.raw_name() == PRIORITY.as_bytes()
+            && let Some(nearest) = broker.nearest_priority(&header.value_bytes())
+        {
+            head.raw_header(PRIORITY, nearest);
+        } else {
             head.entry(header)?;
         }
     }

@@ -1,4 +1,5 @@
-//! The SEND that `forward` makes of a received message, and the one header that `relay` omits from it.
+//! The SEND that `forward` makes of a received message, the one header that `relay` omits from it, and
+//! the priority of each kind of SEND.
 
 use crate::prelude::*;
 
@@ -223,4 +224,70 @@ fn relay_keeps_the_callers_anycast_for_a_topic() {
     let request = SendRequest::relay(message.as_frame()).destination("/topic/b");
     let request = request.header("destination-type", "ANYCAST");
     assert_eq!(sent_headers(BrokerKind::Artemis, &request), ANYCAST);
+}
+
+#[test]
+fn priority_outside_0_to_9_becomes_the_nearest_valid_one_only_on_artemis() {
+    let plain = received("", "");
+    for (given, on_artemis) in [
+        ("0", "0"),
+        ("9", "9"),
+        ("+9", "+9"),
+        ("009", "009"),
+        ("-0", "-0"),
+        ("10", "9"),
+        ("+10", "9"),
+        ("010", "9"),
+        (" 10", " 10"),
+        ("255", "9"),
+        ("99999999999999999999999", "9"),
+        ("-1", "0"),
+        ("-129", "0"),
+        ("", ""),
+        ("-", "-"),
+        ("10.5", "10.5"),
+        ("high", "high"),
+    ] {
+        let message = received(&format!("a:10\npriority:{given}\nb:10\n"), "");
+        for broker in KNOWN_BROKERS {
+            let written = if broker == BrokerKind::Artemis { on_artemis } else { given };
+            let expected = format!("{PERSISTENT}a:10\npriority:{written}\nb:10\n");
+            for request in [SendRequest::new("b"), SendRequest::forward("b", &plain)] {
+                let request = request.header("a", "10").header("priority", given).header("b", "10");
+                assert_eq!(sent_headers(broker, &request), expected, "{given:?} on {broker:?}");
+            }
+
+            // A copy has only a priority that is an unsigned integer.
+            let is_copied = given.parse::<u64>().is_ok();
+            let expected = if is_copied { expected } else { format!("{PERSISTENT}a:10\nb:10\n") };
+            let copy = SendRequest::forward("b", &message);
+            assert_eq!(sent_headers(broker, &copy), expected, "{given:?} on {broker:?}");
+        }
+    }
+}
+
+#[test]
+fn gateway_keeps_any_priority() {
+    let plain = Frame::builder(Command::Send).header("destination", "b").build();
+    let urgent = plain.to_builder().header("priority", "10").build();
+    for request in
+        [SendRequest::relay(&urgent), SendRequest::relay(&plain).header("priority", "10")]
+    {
+        assert_eq!(sent_headers(BrokerKind::Artemis, &request), "priority:10\n");
+    }
+    let mut app = ClientEnd::connected_with(config().broker(BrokerKind::Artemis), V1_2);
+    app.client.send_frame(&urgent).unwrap();
+    assert_eq!(app.written(), ["SEND\ndestination:b\npriority:10\n\n\0"]);
+}
+
+#[test]
+fn send_with_a_replaced_priority_keeps_its_transaction_and_receipt() {
+    let mut app = ClientEnd::connected_with(config().broker(BrokerKind::Artemis), V1_2);
+    let transaction = app.client.begin().unwrap();
+    app.written();
+    let receipt = app.client.next_receipt();
+    let request = SendRequest::new("b").header("priority", "10").body("x");
+    app.client.send(&request.transaction(&transaction).receipt(receipt)).unwrap();
+    let headers = "transaction:1\npriority:9\nreceipt:1\ncontent-length:1\n";
+    assert_eq!(app.written(), [format!("SEND\ndestination:b\n{PERSISTENT}{headers}\nx\0")]);
 }

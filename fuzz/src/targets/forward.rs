@@ -31,7 +31,7 @@ const HEADERS: [(&str, &str); 14] = [
     ("_AMQ_LARGE_COMPRESSED", "true"),
     ("_AMQ_LARGE_SIZE", "0"),
     ("_AMQ_LARGE_SIZE", "1"),
-    ("priority", "4"),
+    ("priority", "10"),
     ("priority", "high"),
     ("reply-to", "/reply-queue/"),
     ("x-message-ttl", "1"),
@@ -139,6 +139,12 @@ fn expected_headers(
             Edit::Set(name, value) => edited.push(header(name, value)),
             Edit::Filter(text) => edited.retain(|header| header.1 != text),
             Edit::Remove(_) | Edit::Destination(_) => {}
+        }
+    }
+    for (name, value) in &mut edited {
+        let is_too_high = value.parse().is_ok_and(|priority: u64| priority > 9);
+        if broker == BrokerKind::Artemis && name == "priority" && is_too_high {
+            "9".clone_into(value);
         }
     }
     let mut all = [vec![header("destination", destination)], additions, edited].concat();

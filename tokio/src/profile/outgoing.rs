@@ -1,17 +1,10 @@
 //! A message to send, and the SEND that it becomes on each server.
 
-use std::sync::LazyLock;
-
 use bytes::Bytes;
 use stomp_proto::client::SendRequest;
 use stomp_proto::codec::ContentLength;
-use stomp_proto::{Command, Frame};
 
 use super::{OwnedHeaders, Peer, value_of};
-
-/// The core writes `content-length` for an empty body only if it relays a frame with that header.
-static FRAME_WITH_LENGTH: LazyLock<Frame> =
-    LazyLock::new(|| Frame::builder(Command::Send).header("content-length", "0").build());
 
 pub(crate) struct OutgoingMessage {
     pub(crate) destination: String,
@@ -78,12 +71,12 @@ impl OutgoingMessage {
     /// Builds the request for this server. `body` is a copy of the message's own.
     pub(crate) fn request(&self, peer: &Peer, body: Bytes) -> SendRequest<'_> {
         let (destination, routing_type) = peer.route(&self.destination);
-        let request = if self.always_has_length {
-            SendRequest::relay(&FRAME_WITH_LENGTH).destination(destination)
+        let mut request = SendRequest::new(destination).body(body);
+        request = if self.always_has_length {
+            request.always_content_length()
         } else {
-            SendRequest::new(destination).content_length(self.content_length)
+            request.content_length(self.content_length)
         };
-        let mut request = request.body(body);
         if let Some(content_type) = peer.content_type(destination, &self.body)
             && self.header("content-type").is_none()
         {
@@ -95,8 +88,8 @@ impl OutgoingMessage {
             request = request.header("destination-type", routing_type);
         }
         let persistent = self.header("persistent");
-        // Unlike the core, this also covers an unidentified server and a relayed frame. It precedes the
-        // caller's headers, because RabbitMQ lets only a later `durable` override it.
+        // Unlike the core, this also covers an unidentified server. It precedes the caller's headers,
+        // because RabbitMQ lets only a later `durable` override it.
         if persistent.is_none() {
             request = request.header("persistent", "true");
         }

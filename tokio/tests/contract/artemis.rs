@@ -259,3 +259,45 @@ fn durable_subscription_needs_a_new_name_for_another_topic_or_selector() {
         });
     }
 }
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS"]
+fn message_with_any_integer_priority_arrives() {
+    run_only(&[Artemis], async |f| {
+        let client = f.direct_client().await;
+        let mut messages = client.subscribe(&f.queue).await.unwrap();
+        for (given, expected) in [("9", "9"), ("10", "9"), ("+10", "9"), ("255", "9"), ("-1", "0")]
+        {
+            let send = || client.send(&f.queue).header("priority", given);
+            f.confirm(send().body("new")).await?;
+            let original = f.finish(&mut messages).await?;
+            // The original has `content-length`, which a copy keeps even with an empty body.
+            f.confirm(send().forward(&original).body("")).await?;
+            let copy = f.finish(&mut messages).await?;
+            let transaction = client.begin().await.unwrap();
+            transaction.send(&f.queue).header("priority", given).await.unwrap();
+            transaction.commit().await.unwrap();
+            let committed = f.finish(&mut messages).await?;
+            for message in [original, copy, committed] {
+                ensure(message.header("priority").as_deref() == Some(expected), given, &message)?;
+            }
+        }
+        Ok(())
+    });
+}
+
+/// The other side of the rule: if this fails, Artemis no longer needs it.
+#[test]
+#[ignore = "needs STOMP_ARTEMIS"]
+fn raw_send_with_priority_10_is_confirmed_and_not_delivered() {
+    run_over_tcp(&[Artemis], async |f| {
+        let mut session = RawSession::connect(f, Version::V1_2).await;
+        for priority in ["10", "+10", "-1", "0"] {
+            let send = format!("SEND\ndestination:{}\npriority:{priority}", f.queue);
+            assert_eq!(session.request(&send, priority).await, Answer::Receipt, "{priority:?}");
+        }
+        session.confirm(&format!("SUBSCRIBE\nid:s\ndestination:{}", f.queue)).await;
+        let first = session.next_body().await;
+        ensure(first == "0", "the message was delivered", first)
+    });
+}

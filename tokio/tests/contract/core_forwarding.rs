@@ -1,90 +1,13 @@
 //! The sans-IO client's `forward` and `relay` on real brokers, and from one broker to another.
 
-use core::assert_matches;
-use std::net::TcpStream;
-use std::time::Instant;
+use stomp_proto::Version;
+use stomp_proto::client::{Message, SendRequest, SubscribeRequest};
 
-use stomp_proto::blocking::Driver;
-use stomp_proto::client::{Event, Message, SendRequest, SubscribeRequest};
-use stomp_proto::{AckMode, Client, ClientConfig, Limits, Version};
-use stomp_test::HANG_TIMEOUT;
-
-use crate::server::socket_address;
-
-const RABBITMQ: &str = "STOMP_RABBITMQ";
-/// An acceptor of Artemis with the prefixes `/queue/` and `/topic/`.
-const PREFIXED: &str = "STOMP_ARTEMIS";
-/// An acceptor of Artemis without prefixes.
-const STOCK: &str = "STOMP_ARTEMIS_MULTICAST";
+use crate::core_session::{PREFIXED, RABBITMQ, STOCK, Session, unique};
 
 const BODIES: [&str; 10] = ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"];
 /// The body of the message that marks the end of a queue.
 const MARKER: &str = "marker";
-
-/// A session with the broker that an environment variable names.
-struct Session(Driver<Client>);
-
-impl Session {
-    fn connect(broker: &str) -> Self {
-        Self::with_version(broker, Version::V1_2)
-    }
-
-    fn with_version(broker: &str, version: Version) -> Self {
-        let socket = TcpStream::connect(socket_address(&std::env::var(broker).unwrap())).unwrap();
-        let limits = Limits {
-            connect_timeout: HANG_TIMEOUT,
-            disconnect_timeout: HANG_TIMEOUT,
-            ..Limits::CLIENT
-        };
-        let config = ClientConfig::new("/").login("guest").passcode("guest");
-        let client = Client::new(config.versions(version).limits(limits), Instant::now()).unwrap();
-        let mut session = Self(Driver::new(client, socket).unwrap());
-        assert_matches!(session.event(), Event::Connected(_));
-        session
-    }
-
-    /// Returns once the broker has confirmed the subscription.
-    fn with_topic(broker: &str, topic: &str) -> Self {
-        let mut session = Self::connect(broker);
-        let receipt = session.0.session().next_receipt();
-        let request = SubscribeRequest::new(topic, AckMode::Auto).receipt(receipt);
-        session.0.session().subscribe(&request).unwrap();
-        assert_eq!(session.event(), Event::Receipt(receipt));
-        session
-    }
-
-    fn event(&mut self) -> Event {
-        self.0.next_event_timeout(HANG_TIMEOUT).expect("an event is missing")
-    }
-
-    /// Returns once the broker has confirmed the message.
-    fn send(&mut self, request: SendRequest<'_>) {
-        let receipt = self.0.session().next_receipt();
-        self.0.session().send(&request.receipt(receipt)).unwrap();
-        assert_eq!(self.event(), Event::Receipt(receipt));
-    }
-
-    /// Waits for a message, and acknowledges it.
-    fn take(&mut self) -> Message {
-        let message = match self.event() {
-            Event::Message(message) => message,
-            other => panic!("a message is missing: {other:?}"),
-        };
-        if let Some(token) = message.token() {
-            self.0.session().ack(&token).unwrap();
-        }
-        message
-    }
-
-    fn disconnect(mut self) {
-        self.0.session().disconnect(Instant::now()).unwrap();
-        while self.0.next_event().is_some() {}
-    }
-}
-
-fn unique(prefix: &str) -> String {
-    format!("{prefix}contract-{:x}", fastrand::u64(..))
-}
 
 /// Where the original messages come from.
 #[derive(Clone, Copy, PartialEq)]
@@ -228,4 +151,30 @@ fn name_without_a_prefix_works_with_its_type_set_or_removed_by_hand() {
     writer.disconnect();
     assert_holds_all(STOCK, &queue);
     assert_is_topic(STOCK, &topic);
+}
+
+/// RabbitMQ is the control. Its dead letters need their priority.
+#[test]
+#[ignore = "needs STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST and STOMP_RABBITMQ"]
+fn message_from_rabbitmq_arrives_with_any_priority() {
+    let source = unique("/queue/");
+    let mut rabbitmq = Session::connect(RABBITMQ);
+    rabbitmq.send(SendRequest::new(&source).header("priority", "10").body("copy"));
+    rabbitmq.0.session().subscribe(&SubscribeRequest::queue(&source)).unwrap();
+    let original = rabbitmq.take();
+    rabbitmq.disconnect();
+
+    for (broker, expected) in [(STOCK, "9"), (PREFIXED, "9"), (RABBITMQ, "10")] {
+        let queue = unique("/queue/");
+        let mut session = Session::connect(broker);
+        session.send(SendRequest::forward(&queue, &original));
+        session.send(SendRequest::new(&queue).header("priority", "+10").body("new"));
+        session.0.session().subscribe(&SubscribeRequest::queue(&queue)).unwrap();
+        for body in ["copy", "new"] {
+            let message = session.take();
+            assert_eq!(message.body(), body, "{broker}");
+            assert_eq!(message.header("priority").as_deref(), Some(expected), "{broker}");
+        }
+        session.disconnect();
+    }
 }

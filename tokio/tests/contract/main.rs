@@ -7,6 +7,7 @@
 
 #![cfg(test)]
 
+mod core_session;
 mod fixture;
 mod logs;
 mod network;

@@ -6,7 +6,9 @@ use stomp_proto::codec::ContentLength;
 use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Client, Message, Send, SendError, Undeliverable};
 
-use crate::peer::{Connection, config, header, start, within_a_second};
+use crate::peer::{
+    ARTEMIS, Connection, RABBITMQ, config, header, start, start_as, within_a_second,
+};
 
 /// The core's list of omitted headers, with its documentation.
 const FORWARDING_SOURCE: &str = include_str!("../../../src/client/forwarding.rs");
@@ -299,4 +301,20 @@ async fn new_delay_replaces_the_schedule_and_other_artemis_headers_stay() {
     let sent =
         session.sent(|send, original| send.forward(original).header("AMQ_SCHEDULED_DELAY", "5"));
     assert_eq!(sent.await, "AMQ_SCHEDULED_DELAY:5\n_AMQ_LARGE_SIZE:9\n\n");
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_kind_of_copy_gets_a_valid_priority_only_on_artemis() {
+    for (length, body) in [("", "job"), ("content-length:3\n", "job"), ("content-length:0\n", "")] {
+        let original = Session::receive(&format!("priority:10\n{length}"), body).await.original;
+        for (server, added, priority) in
+            [(ARTEMIS, "destination-type:ANYCAST\n", 9), (RABBITMQ, "", 10)]
+        {
+            let (client, _peer, mut connection) = start_as(config().receipts(false), server).await;
+            client.send("/queue/b").forward(&original).await.unwrap();
+            let headers = format!("{added}persistent:true\npriority:{priority}\n{length}");
+            let expected = format!("SEND\ndestination:/queue/b\n{headers}\n{body}");
+            assert_eq!(connection.frame().await, expected);
+        }
+    }
 }
