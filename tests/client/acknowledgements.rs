@@ -165,3 +165,46 @@ fn id_headers_can_be_set_only_with_send_frame() {
         assert_eq!(app.written(), ["ACK\nid:ack-m\nsubscription:0\nmessage-id:m\n\n\0"]);
     }
 }
+
+fn subscribed_to(broker: BrokerKind) -> (ClientEnd, AckToken) {
+    let mut app = ClientEnd::connected_with(config().broker(broker), V1_2);
+    app.subscribe("0", AckMode::ClientIndividual);
+    let token = app.token(message("0", "m"));
+    (app, token)
+}
+
+#[test]
+fn nack_is_refused_only_if_artemis_would_delete_a_message_that_should_come_back() {
+    use BrokerKind::{ActiveMq, Artemis, Generic, RabbitMq, StompBroker};
+    for broker in [Generic, RabbitMq, ActiveMq, Artemis, StompBroker] {
+        for (values, discards) in
+            [(&[][..], false), (&["true"], false), (&["true", "false"], false), (&["false"], true)]
+        {
+            let (mut app, token) = subscribed_to(broker);
+            let receipt = app.client.next_receipt();
+            let mut request = AckRequest::new(&token).receipt(receipt);
+            for value in values {
+                request = request.header("requeue", value);
+            }
+            let result = app.client.nack(request);
+            if broker == Artemis && !discards {
+                assert_eq!(result, Err(UsageError::NackWouldDiscard.into()));
+                app.client.ack(AckRequest::new(&token).receipt(receipt)).unwrap();
+                assert_eq!(app.written(), ["ACK\nid:ack-m\nreceipt:1\n\n\0"]);
+            } else {
+                assert_eq!(result, Ok(()), "{broker:?} {values:?}");
+                assert!(app.written().concat().starts_with("NACK\n"));
+            }
+        }
+    }
+}
+
+/// The message is back in its queue, so forwarding it would be the wrong advice.
+#[test]
+fn nack_of_an_earlier_session_of_artemis_reports_that() {
+    let (mut ended, token) = subscribed_to(BrokerKind::Artemis);
+    ended.close_reason("ERROR\n\n\0");
+    assert_eq!(ended.client.nack(&token), Err(RequestError::Ended));
+    let (mut other, _) = subscribed_to(BrokerKind::Artemis);
+    assert_eq!(other.client.nack(&token), Err(UsageError::Stale.into()));
+}

@@ -112,6 +112,10 @@ fn usage_errors_have_messages() {
             "2 header(s) cannot be represented (Dialect::unrepresentable_header)",
         ),
         (UsageError::WrongCommand(Command::Message), "MESSAGE cannot be sent with send_frame"),
+        (
+            UsageError::NackWouldDiscard,
+            "Artemis would delete the message at a NACK; forward and ack it, or only ack it to discard it",
+        ),
     ] {
         assert_eq!(error.to_string(), text);
         let request = RequestError::from(error.clone());

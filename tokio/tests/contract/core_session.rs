@@ -60,12 +60,16 @@ impl Session {
         assert_eq!(self.event(), Event::Receipt(receipt));
     }
 
-    /// Waits for a message, and acknowledges it.
-    pub(crate) fn take(&mut self) -> Message {
-        let message = match self.event() {
+    pub(crate) fn message(&mut self) -> Message {
+        match self.event() {
             Event::Message(message) => message,
             other => panic!("a message is missing: {other:?}"),
-        };
+        }
+    }
+
+    /// Waits for a message, and acknowledges it.
+    pub(crate) fn take(&mut self) -> Message {
+        let message = self.message();
         if let Some(token) = message.token() {
             self.0.session().ack(&token).unwrap();
         }

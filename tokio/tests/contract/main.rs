@@ -40,6 +40,7 @@ mod blocking;
 mod bursts;
 mod cluster;
 mod core_forwarding;
+mod core_rejecting;
 mod crashes;
 mod delivery_limits;
 mod denied_queues;
