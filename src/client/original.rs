@@ -10,12 +10,17 @@ use crate::frame::{Command, Frame, name};
 /// include the ones with which a broker identifies a message.
 pub(super) const RELAY_OWNER: Command = Command::Message;
 
+const REPLY_TO: &str = "reply-to";
+const CORRELATION_ID: &str = "correlation-id";
+
 pub(super) static RELAYED: Rules =
     Rules { has_destination: has_own_destination, write: write_relayed, is_verbatim: true };
 pub(super) static FORWARDED: Rules =
     Rules { has_destination: has_own_destination, write: write_forwarded, is_verbatim: false };
+pub(super) static ANSWERED: Rules =
+    Rules { has_destination: has_reply_destination, write: write_reply, is_verbatim: false };
 
-/// The frame that a request relays or forwards.
+/// The frame that a request relays, forwards or answers.
 #[derive(Clone, Copy)]
 pub(super) struct Original<'a> {
     pub(super) frame: &'a Frame,
@@ -91,4 +96,52 @@ fn write_forwarded(
         }
     }
     Ok(())
+}
+
+/// Returns whether a message has a `reply-to`, even a malformed one.
+pub(super) fn expects_reply(message: &Frame) -> bool {
+    message.headers().find(REPLY_TO).is_some() || has_malformed(message, REPLY_TO)
+}
+
+/// A malformed `reply-to` counts, because [`write_reply`] has a better error for it.
+fn has_reply_destination(message: &Frame, broker: BrokerKind) -> bool {
+    message.header(REPLY_TO).is_none_or(|reply_to| !broker.route(&reply_to).0.is_empty())
+}
+
+/// Writes the destination, the additions and the `correlation-id` of a [reply](SendRequest::reply).
+fn write_reply(
+    request: &SendRequest<'_>,
+    message: &Frame,
+    broker: BrokerKind,
+    head: &mut HeadWriter<'_>,
+) -> Result<(), EncodeError> {
+    if request.destination.is_none() {
+        let reply_to =
+            message.header(REPLY_TO).ok_or_else(|| head.unrepresentable(REPLY_TO.as_bytes()))?;
+        let (destination, routing_type) = broker.route(&reply_to);
+        head.header(name::DESTINATION.as_bytes(), destination.as_bytes())?;
+        if let Some(routing_type) = routing_type
+            && !request.headers.is_chosen("destination-type")
+        {
+            head.header(b"destination-type", routing_type.as_bytes())?;
+        }
+    }
+    if broker != BrokerKind::Generic {
+        request.write_additions(broker, head);
+    }
+    let mut retained = request.headers.retained_from(message, RELAY_OWNER);
+    if let Some((_, id)) = retained.find(|(_, header)| header.name() == CORRELATION_ID) {
+        return head.entry(id);
+    }
+    // Without its id, the requester could not match the reply.
+    if has_malformed(message, CORRELATION_ID) && !request.headers.is_chosen(CORRELATION_ID) {
+        return Err(head.unrepresentable(CORRELATION_ID.as_bytes()));
+    }
+    Ok(())
+}
+
+fn has_malformed(message: &Frame, name: &str) -> bool {
+    message
+        .malformed_headers()
+        .any(|line| line.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.starts_with(b":")))
 }

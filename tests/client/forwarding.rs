@@ -10,13 +10,13 @@ const ANYCAST: &str = "destination-type:ANYCAST\n";
 const MULTICAST: &str = "destination-type:MULTICAST\n";
 
 /// Receives a MESSAGE with these additional header lines.
-fn received(headers: &str, body: &str) -> Message {
+pub(crate) fn received(headers: &str, body: &str) -> Message {
     let head = "MESSAGE\nsubscription:0\nmessage-id:m\nack:m\ndestination:/queue/a";
     let mut app = ClientEnd::subscribed(V1_2, AckMode::ClientIndividual);
     app.message(format!("{head}\n{headers}\n{body}\0"))
 }
 
-fn sent_frame(broker: BrokerKind, request: &SendRequest<'_>) -> String {
+pub(crate) fn sent_frame(broker: BrokerKind, request: &SendRequest<'_>) -> String {
     let mut app = ClientEnd::connected_with(config().broker(broker), V1_2);
     app.client.send(request).unwrap();
     app.written().concat()

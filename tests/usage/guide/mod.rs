@@ -3,6 +3,8 @@
 mod endings;
 mod finish;
 mod late_ack;
+#[cfg(feature = "std")]
+mod requests;
 mod sensor;
 mod short_server;
 mod transaction;

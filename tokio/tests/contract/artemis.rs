@@ -7,8 +7,9 @@ use stomp_test::HANG_TIMEOUT;
 use stomp_tokio::{Client, ContentLength, SendError, Subscription};
 use tokio::time::{sleep, timeout};
 
-use crate::fixture::{Fixture, QUIET, Verdict, config_for, ensure, ensure_no_message};
-use crate::network::{Network, Upstream};
+use crate::core_requests::answer_one;
+use crate::fixture::{Fixture, QUIET, Verdict, config_for, ensure, ensure_no_message, fill};
+use crate::network::{Condition, Network, Upstream};
 use crate::raw::{Answer, RawSession};
 use crate::runner::{run_only, run_over_tcp};
 use crate::server::Server::Artemis;
@@ -193,6 +194,56 @@ fn client_replies_to_each_jms_scheme_on_each_acceptor() {
                 service.disconnect().await;
             }
             Ok(())
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST and STOMP_ARTEMIS_JMS"]
+fn core_replies_to_each_jms_scheme_on_each_acceptor() {
+    for scheme in ["queue", "temp-queue", "topic", "temp-topic"] {
+        let kind = if scheme.ends_with("queue") { "ANYCAST" } else { "MULTICAST" };
+        run_over_tcp(&[Artemis], async |f| {
+            let name = f.results.replace("/queue/", "");
+            let mut requester = jms_requester(f, &name, scheme, kind).await;
+            for variable in [STOCK, "STOMP_ARTEMIS", JMS] {
+                let url = std::env::var(variable).unwrap();
+                let sender = config_for(&url).connect().await.unwrap();
+                let queue = format!("{}-{variable}", f.queue);
+                // This is how Artemis shows the request of a JMS client.
+                let request = sender.send(&queue).header("reply-to", format!("{scheme}://{name}"));
+                f.confirm(request.body(variable)).await?;
+                sender.disconnect().await;
+                answer_one(variable, &queue);
+                assert_eq!(requester.next_body().await, variable);
+            }
+            Ok(())
+        });
+    }
+}
+
+/// The guide's advice for a queue whose name has no prefix.
+#[test]
+#[ignore = "needs STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST and STOMP_ARTEMIS_JMS"]
+fn name_with_the_queue_scheme_keeps_its_backlog_across_a_reconnect() {
+    for variable in [STOCK, "STOMP_ARTEMIS", JMS] {
+        run_over_tcp(&[Artemis], async |f| {
+            let queue = f.queue.replace("/queue/", "queue://");
+            let network = acceptor(variable);
+            let config = f.direct_config.clone().connector({
+                let network = network.clone();
+                move |_| network.clone().open()
+            });
+            let client = config.connect().await.unwrap();
+            fill(&client, &queue, 0..5).await;
+            let mut jobs = client.subscribe(&queue).await.unwrap();
+            let _unfinished = f.next(&mut jobs).await?;
+            network.take_down();
+            client.watch().wait_for(|state| !state.is_connected()).await.unwrap();
+            network.set(Condition::Up);
+            let _unfinished = f.next(&mut jobs).await?;
+            client.disconnect().await;
+            f.audit(&queue).await.holds(0..5).await
         });
     }
 }

@@ -6,9 +6,10 @@ use std::time::Instant;
 
 use stomp_proto::blocking::Driver;
 use stomp_proto::client::{Event, Message, SendRequest, SubscribeRequest};
-use stomp_proto::{AckMode, Client, ClientConfig, Limits, Version};
+use stomp_proto::{AckMode, Client, ClientConfig, Version};
 use stomp_test::HANG_TIMEOUT;
 
+use crate::fixture::LIMITS;
 use crate::server::socket_address;
 
 pub(crate) const RABBITMQ: &str = "STOMP_RABBITMQ";
@@ -27,13 +28,7 @@ impl Session {
 
     pub(crate) fn with_version(broker: &str, version: Version) -> Self {
         let socket = TcpStream::connect(socket_address(&std::env::var(broker).unwrap())).unwrap();
-        let limits = Limits {
-            connect_timeout: HANG_TIMEOUT,
-            disconnect_timeout: HANG_TIMEOUT,
-            ..Limits::CLIENT
-        };
-        let config = ClientConfig::new("/").login("guest").passcode("guest");
-        let client = Client::new(config.versions(version).limits(limits), Instant::now()).unwrap();
+        let client = Client::new(config().versions(version), Instant::now()).unwrap();
         let mut session = Self(Driver::new(client, socket).unwrap());
         assert_matches!(session.event(), Event::Connected(_));
         session
@@ -80,6 +75,10 @@ impl Session {
         self.0.session().disconnect(Instant::now()).unwrap();
         while self.0.next_event().is_some() {}
     }
+}
+
+pub(crate) fn config() -> ClientConfig {
+    ClientConfig::new("/").login("guest").passcode("guest").limits(LIMITS)
 }
 
 pub(crate) fn unique(prefix: &str) -> String {

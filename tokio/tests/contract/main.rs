@@ -41,6 +41,7 @@ mod bursts;
 mod cluster;
 mod core_forwarding;
 mod core_rejecting;
+mod core_requests;
 mod crashes;
 mod delivery_limits;
 mod denied_queues;
