@@ -57,6 +57,18 @@ fn queue_without_a_known_prefix_keeps_its_backlog() {
 }
 
 #[test]
+#[ignore = "needs STOMP_ACTIVEMQ"]
+fn name_with_a_jms_scheme_keeps_its_backlog_on_activemq() {
+    for scheme in ["queue://", "topic://", "temp-queue://", "temp-topic://"] {
+        run_only(&[ActiveMq], async |f| {
+            let queue = f.queue.replace("/queue/", scheme);
+            fill(&f.direct_client().await, &queue, 0..JOBS).await;
+            ensure_backlog_stays(f, &queue, &[]).await
+        });
+    }
+}
+
+#[test]
 #[ignore = "needs STOMP_ARTEMIS"]
 fn queue_of_a_topic_keeps_its_backlog_on_artemis() {
     run_only(&[Artemis], async |f| {
