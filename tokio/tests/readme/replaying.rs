@@ -102,8 +102,7 @@ async fn letters_reach_a_queue_of_any_kind_or_stay() {
         cases.push((&rabbitmq, "guest", kind, ALL_BACK));
         cases.push((&gateway, "guest", kind, ALL_BACK));
         // This user may not declare a queue, so the refusal does not show whether it exists.
-        let expected = if kind.is_some() { ALL_BACK } else { (None, 0, LETTERS) };
-        cases.push((&rabbitmq, "operator", kind, expected));
+        cases.push((&rabbitmq, "operator", kind, (None, 0, LETTERS)));
     }
     let checks = cases.into_iter().map(async |(url, user, kind, expected)| {
         assert_eq!(replay_as(url, user, kind).await, expected, "{url} {user} {kind:?}");
@@ -113,14 +112,20 @@ async fn letters_reach_a_queue_of_any_kind_or_stay() {
 
 #[tokio::test]
 #[ignore = "needs STOMP_RABBITMQ, and the users of tests/interop"]
-async fn letters_stay_if_the_check_deletes_an_auto_delete_queue() {
-    let url = url("RABBITMQ");
-    let queue = format!("/queue/replay-{}", fastrand::u64(..));
-    let failed = format!("{queue}.failed");
-    let client = connect(&url).await;
-    client.send(&queue).header("auto-delete", "true").await.unwrap();
-    send_letters(&client, &failed, &format!("/amq{queue}")).await;
-    let url = url.replace("guest:guest", "operator:operator");
-    run(&url, &[&format!("/amq{failed}")]).await.unwrap_err();
-    assert_eq!(remaining_jobs(&client, &failed).await.len(), LETTERS);
+async fn waiting_jobs_of_an_auto_delete_queue_stay_whether_or_not_the_user_may_declare_it() {
+    for (user, back) in [("guest", LETTERS), ("operator", 0)] {
+        let url = url("RABBITMQ");
+        let queue = format!("/queue/replay-{}", fastrand::u64(..));
+        let (source, failed) = (format!("/amq{queue}"), format!("{queue}.failed"));
+        let client = connect(&url).await;
+        client.send(&queue).header("auto-delete", "true").body("waiting").await.unwrap();
+        send_letters(&client, &failed, &source).await;
+        let url = url.replace("guest:guest", &format!("{user}:{user}"));
+        match run(&url, &[&format!("/amq{failed}")]).await {
+            Ok(count) => assert_eq!(count, back),
+            Err(error) => assert!(back == 0 && error.contains("configure permission"), "{error}"),
+        }
+        assert_eq!(remaining_jobs(&client, &source).await.len(), 1 + back);
+        assert_eq!(remaining_jobs(&client, &failed).await.len(), LETTERS - back);
+    }
 }
