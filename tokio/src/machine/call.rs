@@ -1,5 +1,6 @@
 //! The instructions that handles send to the connection task.
 
+use core::time::Duration;
 use std::sync::Arc;
 
 use stomp_proto::Stats;
@@ -94,7 +95,10 @@ pub(crate) struct Settlement {
 /// an idle client keeps memory for over a hundred of those.
 #[derive(Default)]
 pub(crate) struct SendExtras {
+    /// When the message is withdrawn if it still waits in the client. It is never after `lives_until`.
     pub(crate) expires: Option<Instant>,
+    /// When its time to live ends.
+    pub(crate) lives_until: Option<Instant>,
     /// A channel that closes when the message is queued or has failed.
     pub(crate) queued: Option<oneshot::Sender<()>>,
 }
@@ -133,9 +137,22 @@ impl Call {
 }
 
 impl Operation {
-    pub(crate) fn send(message: OutgoingMessage, expires: Option<Instant>) -> Self {
-        let extras = expires.is_some().then(|| Box::new(SendExtras { expires, queued: None }));
-        Self::Send { message, extras }
+    /// Creates a send whose two limits start now. `max_wait` limits only its wait in the client.
+    pub(crate) fn send(
+        message: OutgoingMessage,
+        max_wait: Option<Duration>,
+        time_to_live: Option<Duration>,
+    ) -> Self {
+        let Some(shorter) = max_wait.into_iter().chain(time_to_live).min() else {
+            return Self::Send { message, extras: None };
+        };
+        let now = Instant::now();
+        let extras = SendExtras {
+            expires: now.checked_add(shorter),
+            lives_until: time_to_live.and_then(|time| now.checked_add(time)),
+            queued: None,
+        };
+        Self::Send { message, extras: Some(Box::new(extras)) }
     }
 
     /// Returns whether the operation is valid only in the current session.

@@ -30,6 +30,7 @@ mod reconnecting;
 mod recovery;
 mod sending;
 mod subscribing;
+mod time_to_live;
 mod transactions;
 
 // Tests for particular servers.

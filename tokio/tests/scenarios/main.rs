@@ -41,6 +41,7 @@ mod splitting;
 mod spring_refusals;
 mod stream_end;
 mod subscriptions;
+mod time_to_live;
 mod transactions;
 mod transports;
 mod undeliverable;

@@ -15,15 +15,17 @@ mod transaction;
 mod unsubscribe;
 mod untaken;
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use stomp_proto::client::SendRequest;
 use stomp_proto::{LimitKind, RequestError};
 use tokio::time::Instant;
 use tracing::warn;
 
 use self::acks::AckStatus;
-use self::frames::BodyBuffer;
 pub(super) use self::frames::Queued;
+use self::frames::{BodyBuffer, with_headers};
 pub(crate) use self::frames::{ProtoClient, queued_len};
 use self::pending::{FrameKind, Pending};
 use self::routes::Routes;
@@ -227,9 +229,12 @@ impl Session {
         now: Instant,
     ) -> Result<Queued, CallError> {
         match &call.operation {
-            Operation::Send { message, .. } => self.send(message, None, subscriptions),
+            Operation::Send { message, extras } => {
+                let lives_until = extras.as_ref().and_then(|extras| extras.lives_until);
+                self.send(message, None, lives_until.map(|end| end - now), subscriptions)
+            }
             Operation::SendInTransaction { message, transaction } => {
-                self.send(message, Some(*transaction), subscriptions)
+                self.send(message, Some(*transaction), None, subscriptions)
             }
             Operation::Subscribe(_) => {
                 self.subscribe(call.key, subscriptions, call.is_resubscribe())
@@ -264,6 +269,7 @@ impl Session {
         &mut self,
         message: &OutgoingMessage,
         transaction: Option<Key>,
+        time_to_live: Option<Duration>,
         subscriptions: &Subscriptions,
     ) -> Result<Queued, CallError> {
         let is_read_as_anycast = || subscriptions.reads_as_anycast(&message.destination);
@@ -273,7 +279,12 @@ impl Session {
             let transaction = self.transactions.get_mut(&key).ok_or(CallError::LOST)?;
             return transaction.send(&mut self.protocol, message, body, &self.peer);
         }
-        let request = message.request(&self.peer, body);
+        let expiry;
+        let mut request = message.request(&self.peer, body);
+        if let Some(left) = time_to_live {
+            expiry = self.peer.expiry_headers(message, left);
+            request = with_headers(request, &expiry, SendRequest::header);
+        }
         if !message.has_receipt && !message.has_relay_receipt(&self.peer) {
             self.protocol.send(&request)?;
             return Ok(Queued::Frame);
