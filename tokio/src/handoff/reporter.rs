@@ -111,7 +111,13 @@ impl Reporter {
         error
     }
 
-    pub(crate) fn session_failed(&self, reason: &CloseReason, io: Option<io::Error>) {
+    /// `large_send_len` is the body length of an unconfirmed SEND that may have exceeded the broker's limit.
+    pub(crate) fn session_failed(
+        &self,
+        reason: &CloseReason,
+        io: Option<io::Error>,
+        large_send_len: Option<usize>,
+    ) {
         let address = self.address.clone();
         // After an ERROR, a broken pipe is its effect and not the cause.
         let io = if *reason == CloseReason::Lost { io } else { None };
@@ -119,6 +125,12 @@ impl Reporter {
         // The client reconnects, so the log may be the only sign of what the broker objected to.
         if matches!(reason, CloseReason::Error { .. }) {
             warn!(%failure, "session ended");
+        } else if let Some(len) = large_send_len {
+            warn!(
+                %failure,
+                "session ended; its largest unconfirmed SEND has a body of {len} bytes, which may \
+                 exceed the broker's limit"
+            );
         } else {
             info!(%failure, "session ended");
         }

@@ -55,6 +55,7 @@ impl Machine {
         let marks = session.pending.marks;
         self.signals.losses.fetch_add((marks.unreceipted > marks.flushed).into(), Relaxed);
         self.reporter.is_disconnect_confirmed = session.protocol.is_disconnect_confirmed();
+        let large_send_len = session.largest_unconfirmed_len();
 
         // The messages are stale first, so that one may be dropped as soon as it says so.
         drop(session);
@@ -67,7 +68,7 @@ impl Machine {
         }
         // This precedes the results, so that a caller who gets an error finds its cause in the state.
         if !matches!(reason, CloseReason::Disconnected | CloseReason::Unconfirmed) {
-            self.reporter.session_failed(reason, io.take());
+            self.reporter.session_failed(reason, io.take(), large_send_len);
         }
         self.apply(decided, reason, error, now);
         self.cancel_receipt_warning();

@@ -17,6 +17,7 @@ mod flushing;
 mod forgetting;
 mod forwarding;
 mod held_acks;
+mod limit_warnings;
 mod logging_in;
 mod logs;
 mod lost_jobs;

@@ -7,6 +7,7 @@ pub(super) mod blame;
 pub(super) mod events;
 mod frames;
 mod ids;
+mod large_sends;
 pub(super) mod pending;
 mod relayed;
 mod routes;
@@ -27,6 +28,7 @@ use self::acks::AckStatus;
 pub(super) use self::frames::Queued;
 use self::frames::{BodyBuffer, with_headers};
 pub(crate) use self::frames::{ProtoClient, queued_len};
+use self::large_sends::{LargeSends, MAX_ORDINARY_LEN};
 use self::pending::{FrameKind, Pending};
 use self::routes::Routes;
 use self::transaction::{AckFrame, Transaction};
@@ -64,6 +66,7 @@ pub(super) struct Session {
     /// Each transaction stays until its handle is dropped, or its `commit` has a result.
     transactions: BTreeMap<Key, Transaction>,
     body_buffer: BodyBuffer,
+    large_sends: LargeSends,
     max_outbox_len: usize,
     uses_receipts: bool,
     /// Whether a SUBSCRIBE has set a prefetch.
@@ -112,6 +115,7 @@ impl Session {
             routes: Routes::new(accepts_escaped_ids),
             transactions: BTreeMap::new(),
             body_buffer: BodyBuffer::default(),
+            large_sends: LargeSends::default(),
             max_outbox_len: settings.max_outbox_len,
             uses_receipts: settings.uses_receipts,
             has_sent_prefetch: false,
@@ -128,6 +132,11 @@ impl Session {
     /// Returns whether a frame has asked for a receipt that the client still waits for.
     pub(super) fn awaits_receipt(&self) -> bool {
         self.pending.awaits_receipt() || self.routes.ended_ids.awaits_receipt()
+    }
+
+    /// Returns the body length of the largest SEND that no receipt has followed, if it is unusually large.
+    pub(super) fn largest_unconfirmed_len(&self) -> Option<usize> {
+        self.large_sends.largest_after(self.pending.marks.confirmed)
     }
 
     /// Records frames that the client has queued by itself.
@@ -180,6 +189,13 @@ impl Session {
 
     fn track(&mut self, call: &Call, queued: Queued, now: Instant) {
         let end = queued_len(&mut self.protocol);
+        if let Operation::Send { message, .. } | Operation::SendInTransaction { message, .. } =
+            &call.operation
+            && message.body.len() > MAX_ORDINARY_LEN
+            && !matches!(queued, Queued::Nothing)
+        {
+            self.large_sends.add(message.body.len(), end, self.pending.marks.confirmed);
+        }
         let receipt = match queued {
             Queued::Nothing => return,
             Queued::Frame => {
