@@ -10,7 +10,7 @@ use super::replies::REPLY_QUEUE;
 use super::session::events::Routed;
 use super::{Machine, Progress};
 use crate::handoff::message_queue::{Put, ReceivedMessage};
-use crate::profile::{Acking, SubscribeOptions};
+use crate::profile::{Acking, Peer, SubscribeOptions};
 
 impl Machine {
     pub(super) fn deliver(&mut self, message: Message, now: Instant) {
@@ -90,13 +90,17 @@ impl Machine {
             return;
         }
         let len = delivery.wire_len();
+        let held = window.div_ceil(len);
         // A plain `prefetch` may have been raised for the size already, so two messages are enough.
-        if window.div_ceil(len) < concurrency.unwrap_or(2).into() {
+        if held >= concurrency.unwrap_or(2).into() {
+            return;
+        }
+        let (needed, admitted) = Peer::prefetch_for(count, len);
+        if admitted > held {
             subscription.has_warned_of_window = true;
-            let needed = session.peer.prefetch_for(count, len).unwrap_or_default();
             warn!(
                 destination,
-                "Artemis limits the prefetch in bytes; to hold {count} messages of {len} bytes, \
+                "Artemis limits the prefetch in bytes; to hold {admitted} messages of {len} bytes, \
                  set `prefetch({needed})`"
             );
         }

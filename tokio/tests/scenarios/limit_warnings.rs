@@ -1,7 +1,9 @@
 //! The warnings about messages that are large for their broker.
 
+use stomp_tokio::Error;
+
 use crate::logs::warnings;
-use crate::peer::{RABBITMQ, config, header, run_until_idle, start_as};
+use crate::peer::{ARTEMIS, RABBITMQ, config, header, run_until_idle, start_as};
 
 const MIB: usize = 1 << 20;
 
@@ -57,5 +59,32 @@ async fn send_without_a_receipt_or_in_a_transaction_counts_only_in_its_own_sessi
         drop(connection);
         run_until_idle().await;
         assert_eq!(logged_len(), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn advised_prefetch_is_a_u16_and_admits_more_jobs_than_the_current_one() {
+    for (concurrency, prefetch, expected) in [
+        (8, 8, Some("hold 8 messages of 102481 bytes, set `prefetch(808)`")),
+        (1000, 1000, Some("hold 655 messages of 102481 bytes, set `prefetch(65535)`")),
+        (1000, u16::MAX, None),
+    ] {
+        let (client, _peer, mut connection) = start_as(config(), ARTEMIS).await;
+        let worker = client.subscribe("/queue/a").prefetch(prefetch).worker();
+        let work = worker.concurrency(concurrency).run(async |_| Ok::<_, Error>(()));
+        let broker = async {
+            connection.confirm().await;
+            warnings();
+            let head = "MESSAGE\nsubscription:1\nmessage-id:m\nack:m\ndestination:/a";
+            connection.write(&format!("{head}\n\n{}\0", "x".repeat(100 << 10))).await;
+            run_until_idle().await;
+        };
+        tokio::select! {
+            result = work => panic!("{result:?}"),
+            () = broker => {}
+        }
+        let log = warnings();
+        let advice = log.lines().find_map(|line| line.split_once("in bytes; to "));
+        assert_eq!(advice.map(|(_, advice)| advice), expected);
     }
 }
