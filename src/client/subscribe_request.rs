@@ -160,7 +160,7 @@ impl<'a> SubscribeRequest<'a> {
         self
     }
 
-    /// Adds a header, such as `selector`, which replaces any [relayed](Self::relay) ones with its name. It
+    /// Adds a header, such as `x-queue-type`, which replaces any [relayed](Self::relay) ones with its name. It
     /// must not be one that the request [owns](SendRequest#headers-that-a-request-owns).
     pub fn header(mut self, name: &'a str, value: &'a str) -> Self {
         self.headers.push(name, value);

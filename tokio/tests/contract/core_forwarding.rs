@@ -1,7 +1,9 @@
 //! The sans-IO client's `forward` and `relay` on real brokers, and from one broker to another.
 
-use stomp_proto::Version;
-use stomp_proto::client::{Message, SendRequest, SubscribeRequest};
+use core::assert_matches;
+
+use stomp_proto::client::{Event, Message, SendRequest, SubscribeRequest};
+use stomp_proto::{CloseReason, Version};
 
 use crate::core_session::{PREFIXED, RABBITMQ, STOCK, Session, unique};
 
@@ -175,6 +177,47 @@ fn message_from_rabbitmq_arrives_with_any_priority() {
             assert_eq!(message.body(), body, "{broker}");
             assert_eq!(message.header("priority").as_deref(), Some(expected), "{broker}");
         }
+        session.disconnect();
+    }
+}
+
+/// The guide's advice for a bridge to RabbitMQ.
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ, STOMP_ARTEMIS and STOMP_RABBITMQ"]
+fn rabbitmq_accepts_a_request_from_a_jms_broker_only_without_its_reply_to() {
+    for (broker, reply_to) in [("STOMP_ACTIVEMQ", "/temp-queue/a"), (PREFIXED, "queue://a")] {
+        let queue = unique("/queue/");
+        let mut source = Session::connect(broker);
+        source.send(SendRequest::new(&queue).header("reply-to", reply_to));
+        source.0.session().subscribe(&SubscribeRequest::queue(&queue)).unwrap();
+        let request = source.take();
+        source.disconnect();
+
+        let mut bridge = Session::connect(RABBITMQ);
+        let copy = SendRequest::forward(&queue, &request);
+        bridge.send(copy.clone().remove_header("reply-to"));
+        bridge.0.session().send(&copy).unwrap();
+        assert_matches!(bridge.event(), Event::Closed(CloseReason::Error { .. }), "{broker}");
+    }
+}
+
+#[test]
+#[ignore = "needs STOMP_ACTIVEMQ, STOMP_ARTEMIS, STOMP_GATEWAY and STOMP_RABBITMQ"]
+fn selector_filters_only_on_a_jms_broker() {
+    for (broker, expected) in [
+        (RABBITMQ, "south"),
+        ("STOMP_GATEWAY", "south"),
+        ("STOMP_ACTIVEMQ", "north"),
+        (PREFIXED, "north"),
+    ] {
+        let queue = unique("/queue/");
+        let mut session = Session::connect(broker);
+        for region in ["south", "north"] {
+            session.send(SendRequest::new(&queue).header("region", region).body(region));
+        }
+        let request = SubscribeRequest::queue(&queue).header("selector", "region = 'north'");
+        session.0.session().subscribe(&request).unwrap();
+        assert_eq!(session.take().body(), expected, "{broker}");
         session.disconnect();
     }
 }
