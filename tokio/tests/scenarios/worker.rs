@@ -295,6 +295,14 @@ async fn job_that_runs_for_five_minutes_is_logged_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn slow_job_warning_advises_no_timeout_to_a_worker_that_has_one() {
+    let jobs = Jobs::new(&["bad 20"]).await;
+    jobs.run(jobs.worker(400).timeout(secs(30)).attempts(30)).await.unwrap();
+    let log = warnings();
+    assert!(log.contains("running for five minutes") && !log.contains("timeout"), "{log}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn retry_if_ends_a_job_at_a_permanent_error_but_not_at_a_timeout() {
     for (body, permanent, calls) in [("bad 0", FAILURE, 1), ("bad 0", "", 3), ("ok 9", FAILURE, 3)]
     {

@@ -42,7 +42,7 @@ impl SlowJobs {
         warn!(
             source,
             message_id = job.header("message-id").as_deref(),
-            "job has been running for five minutes; `Worker::timeout` ends a handler that hangs"
+            "job has been running for five minutes"
         );
         pending().await
     }
