@@ -7,7 +7,8 @@ use stomp_proto::Frame;
 use crate::error::{EndReason, message_and_explanation, refusal};
 
 /// Indicates whether a subscription can receive messages. See
-/// [`Subscription::status`](crate::Subscription::status).
+/// [`Subscription::status`](crate::Subscription::status) and
+/// [`WorkerMonitor::status`](crate::WorkerMonitor::status).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SubscriptionStatus {

@@ -27,6 +27,7 @@ mod full_disk;
 mod guarantees;
 mod jobs;
 mod reconnecting;
+mod recovered_jobs;
 mod recovery;
 mod sending;
 mod subscribing;

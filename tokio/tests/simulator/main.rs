@@ -13,6 +13,7 @@ mod memory;
 mod network;
 mod slow_topics;
 mod user;
+mod worker;
 
 use core::fmt::Debug;
 use core::future::{IntoFuture, ready};

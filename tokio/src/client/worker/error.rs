@@ -7,6 +7,7 @@ use crate::error::{EndReason, Error, SendError};
 
 /// What the log, a dead letter and [`WorkerError::TimedOut`] report about a handler that hangs.
 const TIMED_OUT: &str = "the handler timed out";
+pub(super) const RECOVER_TIMED_OUT: &str = "`recover` timed out";
 /// How many characters of an error a dead letter gets. Brokers limit the length of headers.
 const MAX_ERROR_LEN: usize = 500;
 
@@ -17,7 +18,8 @@ const MAX_ERROR_LEN: usize = 500;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum WorkerError<E> {
-    /// A job failed for good, and there is no [`dead_letter`](crate::Worker::dead_letter).
+    /// A job failed for good, and there is neither a [`dead_letter`](crate::Worker::dead_letter)
+    /// nor a [`recover`](crate::Worker::recover).
     Job(E),
     /// Like `Job`, but the last attempt exceeded the [`timeout`](crate::Worker::timeout).
     TimedOut,
@@ -32,6 +34,14 @@ pub enum WorkerError<E> {
     Ended(EndReason),
     /// Subscribing or acknowledging failed.
     Client(Error),
+    /// A job failed for good, and so did [`recover`](crate::Worker::recover).
+    Recover {
+        /// The handler's error, or `None` if the handler timed out or was not called.
+        job: Option<E>,
+        /// The error of `recover`, or `None` if it exceeded the
+        /// [`timeout`](crate::Worker::timeout).
+        recover: Option<E>,
+    },
 }
 
 impl<E: fmt::Display> fmt::Display for WorkerError<E> {
@@ -47,6 +57,16 @@ impl<E: fmt::Display> fmt::Display for WorkerError<E> {
             }
             Self::Ended(reason) => write!(f, "subscription ended: {reason}"),
             Self::Client(error) => error.fmt(f),
+            Self::Recover { job, recover } => {
+                match job {
+                    Some(error) => write!(f, "job failed: {error:#}; cannot recover it: ")?,
+                    None => f.write_str("cannot recover a failed job: ")?,
+                }
+                match recover {
+                    Some(error) => write!(f, "{error:#}"),
+                    None => f.write_str(RECOVER_TIMED_OUT),
+                }
+            }
         }
     }
 }
@@ -66,7 +86,7 @@ pub(super) enum Cause<E> {
 
 pub(super) struct Failure<E> {
     pub(super) cause: Cause<E>,
-    /// The description for the log and the dead letter.
+    /// The description for the log, and for the dead letter or `recover`.
     pub(super) text: String,
 }
 
@@ -90,7 +110,7 @@ impl<E: fmt::Display> Failure<E> {
 }
 
 /// Returns the text of an error in a form that a log and every STOMP version can carry.
-fn one_line(error: &impl fmt::Display) -> String {
+pub(super) fn one_line(error: &impl fmt::Display) -> String {
     // RabbitMQ decodes escapes even in STOMP 1.0, where the client cannot escape a backslash.
     let plain = |character: char| match character {
         '\\' => '/',
