@@ -228,6 +228,15 @@ async fn job_whose_session_ends_during_recover_runs_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lost_sessions_of_a_recovered_job_do_not_count_against_an_equal_one() {
+    let jobs = Jobs::new(&["cut 4"; 2]).await;
+    let (table, cuts) = (Table::default(), Cell::new(0));
+    let worker = jobs.worker(900).recover(async |job, error| table.store(job, error).await);
+    worker.run(async |job| handle(&jobs, &cuts, job).await).await.unwrap();
+    assert_eq!((cuts.get(), table.rows().len(), jobs.left_in(QUEUE).await.len()), (4, 1, 0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn job_of_a_topic_is_recovered_during_an_outage() {
     let jobs = Jobs::new(&[]).await;
     let table = Table::default();
