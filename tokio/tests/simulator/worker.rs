@@ -1,6 +1,7 @@
 //! A random worker on a network that fails at random. Its monitor must count each job once, however
 //! `run` ends.
 
+use core::assert_matches;
 use core::cell::{Cell, RefCell};
 use core::future::{pending, poll_fn, ready};
 use core::panic::AssertUnwindSafe;
@@ -170,8 +171,7 @@ async fn simulate(mut rng: Rng) -> (&'static str, WorkerStats) {
     application.check_jobs(stats, has_dead_letters);
     let expected = (0, application.done.get(), application.recovered.get());
     assert_eq!((stats.running, stats.done, stats.recovered), expected);
-    let status = monitor.status();
-    assert!(matches!(status, None | Some(SubscriptionStatus::Ended(_))), "{status:?}");
+    assert_matches!(monitor.status(), None | Some(SubscriptionStatus::Ended(_)));
     client.disconnect().await;
     let letters = broker.waiting(FAILED) as u64;
     assert!(stats.dead_letters <= letters, "{letters} letters: {stats:?}");

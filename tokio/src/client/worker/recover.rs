@@ -4,9 +4,9 @@ use crate::client::Message;
 
 /// Handles the jobs of a worker that have failed for good. `E` is the error of its handler.
 ///
-/// It is implemented for the function that you pass to [`Worker::recover`](crate::Worker::recover),
-/// and for [`NoRecover`], the default. Like [`RetryIf`](crate::RetryIf), name it to write a
-/// function that runs any worker:
+/// It is implemented only for the function that you pass to
+/// [`Worker::recover`](crate::Worker::recover), and for [`NoRecover`], the default. Name it to write
+/// a function that runs a worker with or without one:
 ///
 /// ```
 /// use std::str::Utf8Error;
