@@ -129,3 +129,15 @@ async fn waiting_jobs_of_an_auto_delete_queue_stay_whether_or_not_the_user_may_d
         assert_eq!(remaining_jobs(&client, &failed).await.len(), LETTERS - back);
     }
 }
+
+#[tokio::test]
+#[ignore = "needs STOMP_ARTEMIS"]
+async fn letters_reach_a_queue_with_a_jms_name() {
+    let url = url("ARTEMIS");
+    let name = format!("replay-{}", fastrand::u64(..));
+    let (source, failed) = (format!("queue://{name}"), format!("/queue/{name}.failed"));
+    let client = connect(&url).await;
+    send_letters(&client, &failed, &source).await;
+    assert_eq!(run(&url, &[&failed]).await, Ok(LETTERS));
+    assert_eq!(remaining_jobs(&client, &source).await.len(), LETTERS);
+}
