@@ -21,6 +21,23 @@ pub(crate) fn answer_one(broker: &str, queue: &str) {
 }
 
 #[test]
+#[ignore = "needs STOMP_ARTEMIS and STOMP_ARTEMIS_MULTICAST"]
+fn requester_with_a_jms_name_gets_its_reply_if_it_subscribes_to_its_route() {
+    for broker in [STOCK, PREFIXED] {
+        let (service, replies) = (unique("/queue/"), unique("queue://"));
+        let (name, routing_type) = BrokerKind::Artemis.route(&replies);
+        let mut requester = Session::connect(broker);
+        let subscribe =
+            SubscribeRequest::queue(name).header("subscription-type", routing_type.unwrap());
+        requester.0.session().subscribe(&subscribe).unwrap();
+        requester.send(SendRequest::new(&service).header("reply-to", &replies).body("tea"));
+        answer_one(broker, &service);
+        assert_eq!(requester.take().body(), "TEA");
+        requester.disconnect();
+    }
+}
+
+#[test]
 #[ignore = "needs STOMP_ACTIVEMQ, STOMP_ARTEMIS, STOMP_ARTEMIS_MULTICAST, STOMP_GATEWAY and STOMP_RABBITMQ"]
 fn requester_gets_its_reply_before_and_after_a_reconnect() {
     for (broker, kind) in [
