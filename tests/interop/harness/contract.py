@@ -2,17 +2,9 @@
 
 import re
 import urllib.parse
-from collections.abc import Iterator
-from contextlib import contextmanager
-from pathlib import Path
 
 from harness import place
-from harness.ports import Ports
 from harness.process import ProcessError, output_of
-from peers.activemq import ActiveMq, activemq_websocket
-from peers.artemis import Artemis
-from peers.rabbitmq import RabbitMq
-from peers.spring import spring
 
 # With `--workspace`, cargo reuses the build of `cargo test --workspace`.
 CARGO_TEST = ("cargo", "test", "--locked", "--workspace", "--manifest-path", str(place.REPOSITORY / "Cargo.toml"))
@@ -35,39 +27,6 @@ def stomp_url(port: int) -> str:
 
 def websocket_url(port: int) -> str:
     return f"ws://guest:guest@127.0.0.1:{port}/ws"
-
-
-@contextmanager
-def servers(
-    folder: Path, ports: Ports, rabbit: RabbitMq, classic: ActiveMq, acceptors: Artemis, gateway: int
-) -> Iterator[dict[str, str]]:
-    """Starts Spring and ActiveMQ's WebSocket. Yields the environment variables that name all servers."""
-    with (
-        activemq_websocket(folder, ports) as older,
-        # Boot then supplies an executor, which must not replace the one that keeps the order.
-        spring(folder, ports.take(), **{"spring.task.execution.mode": "force"}) as simple,
-        spring(folder, ports.take(), **{"unsafe-order": "true"}) as unsafe_order,
-        spring(folder, ports.take(), relay=rabbit.tcp) as relay,
-    ):
-        yield {
-            "SSL_CERT_FILE": str(rabbit.certificates.authority),
-            "STOMP_ACTIVEMQ": stomp_url(classic.tcp),
-            "STOMP_ACTIVEMQ_WS": websocket_url(older.ws),
-            "STOMP_ACTIVEMQ_WS_TCP": stomp_url(older.tcp),
-            "STOMP_ARTEMIS": stomp_url(acceptors.prefixed),
-            "STOMP_ARTEMIS_JMS": stomp_url(acceptors.jms),
-            "STOMP_ARTEMIS_MULTICAST": stomp_url(acceptors.stock),
-            # The suite thus covers both acceptors and both transports with two runs of each check.
-            "STOMP_ARTEMIS_WS": websocket_url(acceptors.stock),
-            "STOMP_GATEWAY": stomp_url(gateway),
-            "STOMP_RABBITMQ": stomp_url(rabbit.tcp),
-            "STOMP_RABBITMQCTL": rabbit.control,
-            "STOMP_RABBITMQ_TLS": f"stomps://guest:guest@127.0.0.1:{rabbit.tls}/%2F",
-            "STOMP_RABBITMQ_WS": websocket_url(rabbit.ws),
-            "STOMP_SPRING": simple,
-            "STOMP_SPRING_RELAY": relay,
-            "STOMP_SPRING_UNSAFE_ORDER": unsafe_order,
-        }
 
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> None:

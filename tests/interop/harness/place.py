@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import sys
 import tempfile
 from contextlib import contextmanager
 from pathlib import Path
@@ -21,6 +22,6 @@ def run_folder():
     try:
         yield folder
     except BaseException:
-        print(f"logs: {folder}", flush=True)
+        print(f"logs: {folder}", file=sys.stderr, flush=True)
         raise
     shutil.rmtree(folder, ignore_errors=True)

@@ -4,9 +4,7 @@ import itertools
 import shutil
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from dataclasses import dataclass, field
-from functools import partial
 
 from clients.catalogue import CLIENTS, NODE, OWN, PYTHON, build_krossbow
 from harness import contract, place, probe
@@ -19,19 +17,16 @@ from harness.ports import Ports
 from harness.process import HANG_TIMEOUT, allow_many_files, ensure_servers_run, output_of
 from harness.quiet import check_quiet
 from harness.relay import check_relay
-from harness.restarts import Restartable, check_crashes, check_restarts
+from harness.restarts import check_crashes, check_restarts
+from harness.servers import CONTRACT_SERVERS, Servers, install_servers
 from harness.stories import attack, tell_stories, variables
 from harness.table import table
 from harness.tls import check_tls
 from harness.topic_exchange import check_topic_exchange
 from harness.worker import check_worker
 from peers import install
-from peers.activemq import activemq, install_activemq, install_activemq_websocket
-from peers.artemis import artemis, install_artemis
 from peers.broker import broker, build
-from peers.maven import maven_packages
-from peers.rabbitmq import install_rabbitmq, rabbitmq, rabbitmq_packages
-from peers.spring import build_spring
+from peers.rabbitmq import install_rabbitmq, rabbitmq
 
 # How long our own client hears nothing but heart-beats: a real minute, or several beats.
 MINUTE = 60
@@ -43,7 +38,7 @@ PLAYERS = 3
 QUICK_PARTS = ("broker", "outages", "tls", "commands", "worker", "contract", "recipes", "full-disk", "timed")
 PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
-TOOLS = {"npm": "npm", "openssl": "openssl", "xz": "xz-utils"}
+TOOLS = {"npm": "npm", "xz": "xz-utils"}
 
 
 class CheckError(Exception):
@@ -70,19 +65,13 @@ class Run:
         clients = list(self._wanted(CLIENTS))
         if not (clients or any(self._wanted(OWN)) or self.only in PARTS):
             raise CheckError("there is nothing of that name to run")
-        packages = {*maven_packages(), *rabbitmq_packages()}
-        packages.update(package for tool, package in TOOLS.items() if not shutil.which(tool))
+        packages = {package for tool, package in TOOLS.items() if not shutil.which(tool)}
         packages.update(name for client in clients for name in client.packages)
         if self._includes("chat"):
             packages.add("chromium")
         if self._includes("quiet"):
             packages.add("haproxy")
-        install.apt(sorted(packages), may_install)
-        install_rabbitmq()
-        install_activemq()
-        install_activemq_websocket()
-        install_artemis()
-        build_spring()
+        install_servers(CONTRACT_SERVERS, may_install, packages)
         if any(client.name == "krossbow" for client in clients):
             build_krossbow()
         install.venv(place.CLIENTS / "python" / "requirements.txt", PYTHON)
@@ -108,31 +97,27 @@ class Run:
                 self.failovers = check_cluster(folder, Ports())
 
     def _play_on_single_servers(self):
-        with place.run_folder() as folder, ExitStack() as servers:
+        ports = Ports()
+        with place.run_folder() as folder, Servers(folder, ports) as servers:
             self.folder = folder
             self.players = ThreadPoolExecutor(PLAYERS)
             # It ends after the servers, so an interrupted run does not wait for a whole story.
             servers.callback(self.players.shutdown, cancel_futures=True)
-            start, ports = servers.enter_context, Ports()
-            killable = {"RabbitMQ": start(Restartable(rabbitmq, folder, ports))}
-            rabbit = killable["RabbitMQ"].server
+            rabbit = servers.rabbitmq.server
             if self._includes("tls"):
                 check_tls(folder, ports, rabbit)
             if self._includes("commands"):
                 check_commands(folder, ports, rabbit.amqp)
-            killable["ActiveMQ"] = start(Restartable(activemq, folder, ports))
-            classic = killable["ActiveMQ"].server
+            classic = servers.activemq.server
             theirs = [rabbit] if self.is_quick else [rabbit, classic]
-            killable["stomp-broker"] = start(Restartable(partial(broker, "AMQP", amqp=rabbit.amqp), folder, ports))
-            ours = [start(broker("memory", folder, ports)), killable["stomp-broker"].server]
+            ours = [servers.enter_context(broker("memory", folder, ports)), servers.gateway.server]
             self._play_all(CLIENTS, ours, FEATURES, self.results)
             self._play_all(OWN, theirs, OWN_FEATURES, self.own_results)
             if self._includes("worker"):
                 for server in ours:
                     check_worker(server)
             if any(self._includes(part) for part in ("contract", "recipes", "timed")):
-                killable["Artemis"] = start(Restartable(artemis, folder, ports))
-                urls = start(contract.servers(folder, ports, rabbit, classic, killable["Artemis"].server, ours[1].tcp))
+                urls = servers.start(CONTRACT_SERVERS)
             if self._includes("contract"):
                 contract.check_guarantees(urls, self.is_quick)
             if self._includes("recipes"):
@@ -153,6 +138,12 @@ class Run:
                 contract.check_timed(urls | variables(rabbit))
             if self._includes("contract"):
                 # Last, because it kills the servers that the other checks share.
+                killable = {
+                    "RabbitMQ": servers.rabbitmq,
+                    "ActiveMQ": servers.activemq,
+                    "stomp-broker": servers.gateway,
+                    "Artemis": servers.artemis,
+                }
                 check_restarts(folder, urls, killable)
             if any(result.failed for result in self.results + self.own_results):
                 raise CheckError("not all checks passed")

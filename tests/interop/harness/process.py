@@ -25,6 +25,10 @@ class ProcessError(Exception):
     """A server that did not get ready in time, or ended by itself."""
 
 
+class Interrupted(Exception):
+    """A signal, which ends the run by way of all blocks that hold a peer."""
+
+
 def allow_many_files():
     """Lets this process, and all that it starts, have as many open files as they need, if it may."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

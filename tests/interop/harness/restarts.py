@@ -44,7 +44,7 @@ class Restartable(AbstractContextManager):
 
 
 def check_restarts(folder: Path, urls: dict[str, str], servers: dict[str, Restartable]) -> None:
-    """Counts the messages and jobs after a SIGKILL of each server. `urls` are those of `contract.servers`."""
+    """Counts the messages and jobs after a SIGKILL of each server. `urls` are those of `Servers.start`."""
     # The gateway and the relay keep running while RabbitMQ is down.
     variables = {
         "RabbitMQ": {
