@@ -1,20 +1,17 @@
 """Checks that the worker of stomp-tokio's README waits while Artemis's disk is full."""
 
 import copy
-import socket
 import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from harness import probe
 from harness.contract import run_suite, stomp_url
 from harness.example_worker import JOBS, example_worker, expect_outcomes, numbered
 from harness.ports import Ports
 from harness.process import HANG_TIMEOUT, ProcessError
-from harness.queues import fill
+from harness.queues import fill, try_send
 from peers.artemis import artemis
 
-CONNECT = b"CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n\0"
 # The disk stays full until a job has failed this often.
 FAILED_ATTEMPTS = 6
 
@@ -46,20 +43,9 @@ def check_full_disk(folder: Path, ports: Ports) -> None:
     print(f"ok    full-disk  the README's worker waits  {summary}", flush=True)
 
 
-def _send(port: int, destination: bytes, body: bytes) -> bytes:
-    """Returns `RECEIPT`, or the message of the ERROR."""
-    with socket.create_connection(("127.0.0.1", port), HANG_TIMEOUT) as wire:
-        frames = probe.frames(wire.makefile("rb"))
-        wire.sendall(CONNECT)
-        next(frames)
-        wire.sendall(b"SEND\ndestination:%b\npersistent:true\nreceipt:1\n\n%b\0" % (destination, body))
-        command, headers, _ = next(frames)
-        return headers.get(b"message", command)
-
-
 def _wait_for_refusal(port: int, queue: bytes, text: bytes) -> None:
     deadline = time.monotonic() + HANG_TIMEOUT
-    while text not in (answer := _send(port, queue, b"")):
+    while text not in (answer := try_send(port, queue)):
         if time.monotonic() > deadline:
             raise ProcessError(f"expected Artemis to report {text!r}, got {answer!r}")
         time.sleep(0.5)

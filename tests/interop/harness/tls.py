@@ -39,7 +39,8 @@ def check_tls(folder: Path, ports: Ports, rabbit: RabbitMq) -> None:
             if status != 0:
                 raise ProcessError(f"stomp.py failed over TLS with {name}:\n{out}{err}")
         # RabbitMQ's own STOMP port shows what it holds.
-        if name != "memory" and (left := probe.leftovers(rabbit.tcp, queue.encode(), b"/")) != [b"for RabbitMQ"]:
+        expected = [b"for RabbitMQ"]
+        if name != "memory" and (left := probe.leftovers(rabbit.tcp, queue.encode(), b"/", expected)) != expected:
             raise ProcessError(f"with {name}, RabbitMQ holds {[body[:20] for body in left]}")
         print(f"ok    tls  stomp.py over stomps and wss  {name}", flush=True)
 

@@ -5,9 +5,9 @@ import uuid
 from contextlib import closing
 from pathlib import Path
 
-from harness import probe
 from harness.ports import Ports
 from harness.process import HANG_TIMEOUT, ProcessError
+from harness.wire import frames
 from peers.broker import broker
 from peers.rabbitmq import TOPIC_EXCHANGE, rabbitmq
 
@@ -20,7 +20,7 @@ class Session:
 
     def __init__(self, port: int) -> None:
         self.wire = socket.create_connection(("127.0.0.1", port), timeout=HANG_TIMEOUT)
-        self.frames = probe.frames(self.wire.makefile("rb"))
+        self.frames = frames(self.wire.makefile("rb"))
         self.bodies: list[bytes] = []
         self.request("CONNECT\naccept-version:1.2\nhost:/\nlogin:guest\npasscode:guest\n\n", b"CONNECTED")
 
