@@ -22,9 +22,6 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
-        with:
-          # .ci/lint compares the tree with an old commit.
-          fetch-depth: 0
       - uses: actions/setup-node@v7
         with:
           node-version: 26
