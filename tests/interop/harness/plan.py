@@ -14,10 +14,11 @@ from harness.commands import check_commands
 from harness.full_disk import check_full_disk
 from harness.outages import check_outages
 from harness.ports import Ports
-from harness.process import HANG_TIMEOUT, allow_many_files, ensure_servers_run, output_of
+from harness.process import HANG_TIMEOUT, ProcessError, allow_many_files, ensure_servers_run, output_of
 from harness.quiet import check_quiet
 from harness.relay import check_relay
 from harness.restarts import check_crashes, check_restarts
+from harness.serve_check import check_serve
 from harness.servers import CONTRACT_SERVERS, Servers, install_servers
 from harness.stories import attack, tell_stories, variables
 from harness.table import table
@@ -35,7 +36,7 @@ BEATS = 4
 PLAYERS = 3
 
 # What a run checks in addition to the clients.
-QUICK_PARTS = ("broker", "outages", "tls", "commands", "worker", "contract", "recipes", "full-disk", "timed")
+QUICK_PARTS = ("broker", "outages", "serve", "tls", "commands", "worker", "contract", "recipes", "full-disk", "timed")
 PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"npm": "npm", "xz": "xz-utils"}
@@ -89,7 +90,10 @@ class Run:
         if self._includes("outages"):
             with place.run_folder() as folder:
                 check_outages(folder, Ports())
-        if self.only not in ("broker", "outages", "cluster"):
+        if self._includes("serve"):
+            with place.run_folder() as folder:
+                check_serve(folder)
+        if self.only not in ("broker", "outages", "serve", "cluster"):
             self._play_on_single_servers()
         if self._includes("cluster"):
             # The other servers have stopped by now, which leaves the machine to the three nodes.
@@ -215,7 +219,7 @@ class Run:
         try:
             host = client.virtual_host.encode()
             left = probe.leftovers(server.port("tcp"), queue.encode(), host)
-        except OSError as error:
+        except (OSError, ProcessError) as error:
             result.failed["queue"] = f"cannot be looked into: {error}"
         else:
             if left:
