@@ -1,9 +1,11 @@
-//! Checks the links of the docs, that their examples are doc tests, and the table of clauses.
+//! Checks the links of the docs, that their examples are doc tests, and the tests that the tables of
+//! clauses and quirks name.
 
 #![cfg(test)]
 
 mod clauses;
 mod links;
+mod quirks;
 
 use std::fs;
 use std::path::{Path, PathBuf};
