@@ -1,4 +1,4 @@
-//! Measures what large transactions allocate in a broker that runs in this process.
+//! Measures what large transactions and full queues allocate in a broker that runs in this process.
 //!
 //! The counters include every thread, because lapin has its own. So this is a program of its own, and
 //! its tests take turns.
@@ -7,6 +7,8 @@
 
 #[path = "stories/markdown.rs"]
 mod markdown;
+#[path = "heap/queues.rs"]
+mod queues;
 
 use core::alloc::{GlobalAlloc, Layout};
 use core::fmt::Write;

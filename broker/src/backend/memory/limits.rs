@@ -7,9 +7,10 @@ pub(super) const STALL_CHECK: Duration = Duration::from_secs(1);
 
 /// Limits on the queues of the [`Memory`](super::Memory) backend.
 ///
-/// A message counts as its body, twice its headers and 512 bytes, plus 128 bytes for each further
-/// queue that holds it. Too many queues or bindings, or a message that can never fit, cause the
-/// ERROR `resource_error`.
+/// A message counts as its buffer and 376 bytes, plus 128 bytes for each further queue that holds it.
+/// The buffer has the body, up to 512 spare bytes, and the encoded headers: once, or up to three times
+/// if the STOMP versions write them differently. Too many queues or bindings, or a message that can
+/// never fit, cause the ERROR `resource_error`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryLimits {
     /// The size at which a queue is full, in bytes, unacknowledged messages included. Default: 64
