@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use crate::fixture::{Fixture, QUIET, ensure, ensure_no_message, ensure_one_session, fill};
 use crate::raw::RawSession;
 use crate::runner::{run_only, run_over_tcp};
-use crate::server::Server::{ActiveMq, RabbitMq, Testing};
+use crate::server::Server::{self, ActiveMq, RabbitMq, StompBroker, Testing};
 
 const QUEUE: &str = "/queue/a";
 
@@ -75,6 +75,61 @@ fn strict_and_real_brokers_allow_many_transactions() {
         }
         f.disconnect_and_expect(&client, 0..32).await
     });
+}
+
+/// The servers that read `expiration`.
+const EXPIRING: [Server; 3] = [Testing, RabbitMq, StompBroker];
+
+#[test]
+fn message_expires_in_its_queue_and_after_a_nack() {
+    run_over_tcp(&EXPIRING, async |f| {
+        let mut session = RawSession::connect(f, Version::V1_2).await;
+        let send = |millis| format!("SEND\ndestination:{}\nexpiration:{millis}", f.queue);
+        session.confirm(&send(0)).await;
+        session.confirm(&send(20)).await;
+        sleep(QUIET).await;
+        let one_at_a_time = "ack:client-individual\nprefetch-count:1";
+        session
+            .confirm(&format!("SUBSCRIBE\nid:s\ndestination:{}\n{one_at_a_time}", f.queue))
+            .await;
+        ensure(session.unread.is_empty(), "an expired message arrived", &session.unread)?;
+
+        // Only a consumer that waits gets a message without any time to live.
+        session.write(&send(0), "awaited").await;
+        let job = session.next_job().await;
+        session.request(&send(0), "while busy").await;
+        session.request(&send(3_600_000), "fresh").await;
+        sleep(QUIET).await;
+        session.write(&format!("NACK\n{job}"), "").await;
+        let body = session.next_body().await;
+        ensure(body == "fresh", "an expired message arrived", body)
+    });
+}
+
+#[test]
+fn invalid_expiration_is_refused() {
+    run_over_tcp(&EXPIRING, async |f| {
+        for value in ["x", "-1", "315360000001"] {
+            let mut session = RawSession::connect(f, Version::V1_2).await;
+            session.write(&format!("SEND\ndestination:{}\nexpiration:{value}", f.queue), "").await;
+            session.expect_error(&format!("invalid expiration '{value}'")).await;
+        }
+        Ok(())
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_expires_on_the_paused_clock_counted_from_its_commit() {
+    let broker = Broker::new();
+    let client = broker.config().connect().await.unwrap();
+    let transaction = client.begin().await.unwrap();
+    transaction.send(QUEUE).header("expiration", "60000").await.unwrap();
+    sleep(Duration::from_secs(100)).await;
+    transaction.commit().await.unwrap();
+    for (wait, expected) in [(59, 1), (1, 0)] {
+        sleep(Duration::from_secs(wait)).await;
+        assert_eq!(broker.waiting(QUEUE), expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]
