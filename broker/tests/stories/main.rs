@@ -43,6 +43,7 @@ mod arguments;
 mod close_codes;
 mod ended_subscriptions;
 mod exit;
+mod expiry;
 mod failed_commits;
 mod fairness;
 mod isolation;

@@ -18,7 +18,7 @@ const UNSUPPORTED: [&str; 7] = [
     X_STREAM_OFFSET,
 ];
 
-/// Where a queue publishes the messages that its consumers reject.
+/// Where a queue publishes the messages that are rejected or have expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DeadLetterRoute {
     pub(super) exchange: SharedStr,

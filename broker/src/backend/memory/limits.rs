@@ -18,7 +18,8 @@ pub struct MemoryLimits {
     ///
     /// Senders wait for a full queue, unless it is that of a
     /// [slow subscriber](super::Memory#slow-subscribers). [Workers](super::Memory#waiting-senders),
-    /// and transactions that have already waited for the queue, can fill it to twice the limit.
+    /// expired messages, and transactions that have already waited for the queue, can fill it to twice
+    /// the limit.
     pub max_queue_len: usize,
     /// The maximum size of all messages together, in bytes. Default: 1 GiB.
     ///
@@ -27,9 +28,9 @@ pub struct MemoryLimits {
     /// can hold only its share, `max_len / 4 / max_queues` (16 KiB by default). A client that fills
     /// queues therefore does not block the others. A request may take at most half.
     ///
-    /// A dead letter takes over the memory of the rejected message. If that was accepted within the first
-    /// half, the letter waits only for what it needs beyond that, above five eighths. Otherwise it waits
-    /// like any other message.
+    /// A dead letter takes over the memory of the rejected or expired message. If that was accepted within
+    /// the first half, the letter waits only for what it needs beyond that, above five eighths. Otherwise
+    /// it waits like any other message.
     pub max_len: usize,
     /// How long a SEND to a full queue may wait before its session ends. Default: 30 s.
     pub max_wait: Duration,

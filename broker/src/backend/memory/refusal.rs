@@ -68,6 +68,14 @@ pub(super) fn dead_letter_route(queue: &str, reason: &str) -> Refusal {
     Refusal::Other(ErrorResponse::new("precondition_failed").explanation(explanation))
 }
 
+/// An `expiration` is not a number of milliseconds up to `max`.
+pub(super) fn invalid_expiration(value: &str, max: u64) -> Refusal {
+    let explanation = format!(
+        "PRECONDITION_FAILED - invalid expiration '{value}': expected milliseconds from 0 to {max}"
+    );
+    Refusal::Other(ErrorResponse::new("precondition_failed").explanation(explanation))
+}
+
 /// There is no such exchange or queue.
 pub(super) fn not_found(what: &str, name: &str) -> Refusal {
     let explanation = format!("NOT_FOUND - no {what} '{name}' in vhost '/'");

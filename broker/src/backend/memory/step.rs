@@ -76,10 +76,11 @@ pub(super) fn steps(jobs: Vec<Job<'_, Token>>) -> Result<Vec<MemoryStep>, Refusa
                             check_supported(&arguments)?;
                             Some(MemoryStep::Consume { queue, tag, mode })
                         }
-                        Action::Publish { exchange, key, properties } => message.map(|sent| {
-                            let message = StoredMessage::new(sent, exchange, key, &properties);
-                            MemoryStep::Publish { message: Arc::new(message) }
-                        }),
+                        Action::Publish { exchange, key, properties } => {
+                            let Some(sent) = message else { continue };
+                            let message = StoredMessage::new(sent, exchange, key, &properties)?;
+                            Some(MemoryStep::Publish { message: Arc::new(message) })
+                        }
                         Action::Cancel { tag } => Some(MemoryStep::Cancel { tag }),
                         Action::Delete { queue } => Some(MemoryStep::Delete { queue }),
                     };

@@ -37,6 +37,8 @@ pub(super) struct Sender {
     pub(super) has_memory_turn: bool,
     /// What its dead letters replace, as of its latest attempt.
     pub(super) replaced: Option<Replaced>,
+    /// The queue that makes the request, if it dead-letters an expired message.
+    pub(super) expired_in: Option<QueueId>,
 }
 
 impl Sender {
@@ -47,7 +49,13 @@ impl Sender {
             turns: BTreeSet::new(),
             has_memory_turn: false,
             replaced: None,
+            expired_in: None,
         }
+    }
+
+    /// Returns the sender of a queue's expired messages. It has no timeout that could end its pacing.
+    pub(super) fn of_expired(queue: QueueId) -> Self {
+        Self { pacing: Pacing::Off, expired_in: Some(queue), ..Self::new(queue.own_session()) }
     }
 }
 
@@ -174,7 +182,10 @@ impl Store {
     }
 
     fn may_exceed(&self, sender: &Sender, queue: &Queue) -> bool {
-        sender.turns.contains(&queue.id) || self.allowances.may_exceed(sender.session, queue.id)
+        // Otherwise two full queues that dead-letter to each other would wait forever.
+        sender.expired_in.is_some()
+            || sender.turns.contains(&queue.id)
+            || self.allowances.may_exceed(sender.session, queue.id)
     }
 
     fn is_full_for(&self, sender: &Sender, queue: &Queue) -> bool {

@@ -105,7 +105,9 @@ impl Store {
     }
 
     pub(super) fn delete(&mut self, id: QueueId) {
-        let Some(queue) = self.queues.remove(&id) else { return };
+        let Some(mut queue) = self.queues.remove(&id) else { return };
+        self.schedule.set_deadline(&mut queue, None);
+        self.wait_lists.remove(id.own_session());
         if let Some(owner) = queue.owner {
             self.owned.remove(&(owner, id));
             self.backlogs.remove(&(owner, id));
