@@ -304,7 +304,7 @@ async fn delete_queue(client: &Client, queue: &str) {
 }
 
 pub(crate) async fn dead_letters_reach_a_queue_with_arguments(f: &Fixture) -> Verdict {
-    // With its queues in memory, stomp-broker has no time to live.
+    // With its queues in memory, stomp-broker refuses `x-message-ttl`.
     let second = if f.server == StompBroker {
         ("x-dead-letter-exchange", "amq.topic")
     } else {
