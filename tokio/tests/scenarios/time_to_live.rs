@@ -11,7 +11,7 @@ use crate::peer::{
     ACTIVEMQ, ARTEMIS, RABBITMQ, STOMP_BROKER, config, header, run_until_idle, secs, start_as,
 };
 
-const TEN_YEARS: Duration = Duration::from_millis(315_360_000_000);
+const TEN_YEARS: Duration = Duration::from_hours(10 * 365 * 24);
 
 fn millis_since_1970() -> u128 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis()
