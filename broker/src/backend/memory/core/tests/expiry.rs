@@ -124,6 +124,34 @@ async fn unread_dead_letters_make_the_senders_of_their_old_queue_wait() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn stalled_subscriber_of_dead_letters_does_not_block_the_senders_of_their_old_queue() {
+    let mut store = small_queues();
+    let owner = store.open(Arc::default());
+    let route = [("x-dead-letter-exchange", "amq.topic"), ("x-dead-letter-routing-key", "dead")];
+    add_subscription(&mut store, owner, "/queue/a", &route);
+    store.close(owner, &[]);
+    let subscriber = store.open(Arc::default());
+    add_subscription(&mut store, subscriber, "/topic/dead", &[("ack", "client")]);
+
+    let sender = store.open(Arc::default());
+    let mut accepted = 0;
+    while accepted < 100 && store.perform(sender, expiring("/queue/a")).is_some() {
+        accepted += 1;
+        advance(SECOND).await;
+        run_timer(&mut store);
+        // The subscriber reads, and has credit left, but acknowledges nothing.
+        fetch(&mut store, subscriber);
+    }
+    assert_eq!((accepted, counts(&store, "a")), (12, (0, 4)));
+    for _ in 0..3 {
+        advance(STALL_CHECK).await;
+        store.check_wait(sender, Instant::now());
+        run_timer(&mut store);
+    }
+    assert!(is_done(&mut store, sender));
+}
+
+#[tokio::test(start_paused = true)]
 async fn full_queues_that_dead_letter_to_each_other_swap_their_messages() {
     let mut store = small_queues();
     for (name, target) in [("a", "b"), ("b", "a")] {
