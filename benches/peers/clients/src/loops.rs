@@ -10,6 +10,7 @@ use std::time::Duration;
 use async_stomp::client::ClientTransport;
 use async_stomp::{FromServer, Message, ToServer};
 use futures_util::{FutureExt, SinkExt, StreamExt, stream};
+use stomp_tokio::Subscription;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::bodies::{BODY, Bodies};
@@ -27,9 +28,9 @@ pub(crate) enum Loop {
     /// Receives in stomp-tokio's default mode with this prefetch, and acknowledges each message.
     Queue(Bodies, u16),
     /// Does the same with stomp-tokio's worker, whose concurrency is also its prefetch.
-    Worker(u16),
+    Worker(Bodies, u16),
     /// Receives and acknowledges each message, with a prefetch of [`WINDOW`].
-    Ack,
+    Ack(Bodies),
     /// Sends without receipts, and awaits each call.
     NoReceipt,
     /// Sends with receipts from [`WINDOW`] concurrent futures.
@@ -51,30 +52,66 @@ pub(crate) enum Style {
     Results,
     /// The loop runs in a spawned task instead of in `main`.
     Spawned,
+    /// Two subscriptions get the messages in turn. stomp-tokio reads each in a spawned task.
+    Two,
+    /// A second subscription gets nothing. stomp-tokio waits for it in a spawned task.
+    Idle,
+    /// The connection uses TLS. async-stomp cannot be made to trust the broker's certificate.
+    Tls,
 }
 
 pub(crate) type Job = (&'static str, Loop, Style);
 
-const NEXT: Job = ("next", Loop::Next(Bodies::Fixed(BODY.len())), Style::Usual);
+const B_100: Bodies = Bodies::Fixed(BODY.len());
+const KB_1: Bodies = Bodies::Fixed(1000);
+const KB_8: Bodies = Bodies::Fixed(8000);
+const KB_30: Bodies = Bodies::Fixed(30_000);
+const KB_100: Bodies = Bodies::Fixed(100_000);
+const MB_1: Bodies = Bodies::Fixed(1_000_000);
 
-pub(crate) const JOBS: [Job; 23] = [
+const NEXT: Job = ("next", Loop::Next(B_100), Style::Usual);
+
+pub(crate) const JOBS: &[Job] = &[
     NEXT,
-    ("next-spawned", Loop::Next(Bodies::Fixed(BODY.len())), Style::Spawned),
-    ("next-1kB", Loop::Next(Bodies::Fixed(1000)), Style::Usual),
-    ("next-30kB", Loop::Next(Bodies::Fixed(30_000)), Style::Usual),
-    ("next-100kB", Loop::Next(Bodies::Fixed(100_000)), Style::Usual),
-    ("next-1MB", Loop::Next(Bodies::Fixed(1_000_000)), Style::Usual),
+    ("next-spawned", Loop::Next(B_100), Style::Spawned),
+    ("next-1kB", Loop::Next(KB_1), Style::Usual),
+    ("next-1kB-spawned", Loop::Next(KB_1), Style::Spawned),
+    ("next-8kB", Loop::Next(KB_8), Style::Usual),
+    ("next-8kB-spawned", Loop::Next(KB_8), Style::Spawned),
+    ("next-30kB", Loop::Next(KB_30), Style::Usual),
+    ("next-30kB-spawned", Loop::Next(KB_30), Style::Spawned),
+    ("next-100kB", Loop::Next(KB_100), Style::Usual),
+    ("next-100kB-spawned", Loop::Next(KB_100), Style::Spawned),
+    ("next-1MB", Loop::Next(MB_1), Style::Usual),
+    ("next-1MB-spawned", Loop::Next(MB_1), Style::Spawned),
     ("next-mix", Loop::Next(Bodies::Mix), Style::Usual),
-    ("queue-1", Loop::Queue(Bodies::Fixed(BODY.len()), 1), Style::Usual),
-    ("worker-1", Loop::Worker(1), Style::Usual),
-    ("queue-8", Loop::Queue(Bodies::Fixed(BODY.len()), 8), Style::Usual),
-    ("worker-8", Loop::Worker(8), Style::Usual),
-    ("queue-1000", Loop::Queue(Bodies::Fixed(BODY.len()), 1000), Style::Usual),
-    ("worker-1000", Loop::Worker(1000), Style::Usual),
-    ("queue-1-100kB", Loop::Queue(Bodies::Fixed(100_000), 1), Style::Usual),
-    ("queue-1000-100kB", Loop::Queue(Bodies::Fixed(100_000), 1000), Style::Usual),
-    ("ack", Loop::Ack, Style::Usual),
-    ("ack-unbatched", Loop::Ack, Style::Unbatched),
+    ("next-two", Loop::Next(B_100), Style::Two),
+    ("next-100kB-two", Loop::Next(KB_100), Style::Two),
+    ("next-idle", Loop::Next(B_100), Style::Idle),
+    ("next-100kB-idle", Loop::Next(KB_100), Style::Idle),
+    ("next-tls", Loop::Next(B_100), Style::Tls),
+    ("next-100kB-tls", Loop::Next(KB_100), Style::Tls),
+    ("queue-1", Loop::Queue(B_100, 1), Style::Usual),
+    ("worker-1", Loop::Worker(B_100, 1), Style::Usual),
+    ("queue-8", Loop::Queue(B_100, 8), Style::Usual),
+    ("worker-8", Loop::Worker(B_100, 8), Style::Usual),
+    ("queue-1000", Loop::Queue(B_100, 1000), Style::Usual),
+    ("worker-1000", Loop::Worker(B_100, 1000), Style::Usual),
+    ("queue-1-100kB", Loop::Queue(KB_100, 1), Style::Usual),
+    ("worker-1-100kB", Loop::Worker(KB_100, 1), Style::Usual),
+    ("queue-8-100kB", Loop::Queue(KB_100, 8), Style::Usual),
+    ("worker-8-100kB", Loop::Worker(KB_100, 8), Style::Usual),
+    ("queue-1000-100kB", Loop::Queue(KB_100, 1000), Style::Usual),
+    ("worker-1000-100kB", Loop::Worker(KB_100, 1000), Style::Usual),
+    ("ack", Loop::Ack(B_100), Style::Usual),
+    ("ack-unbatched", Loop::Ack(B_100), Style::Unbatched),
+    ("ack-spawned", Loop::Ack(B_100), Style::Spawned),
+    ("ack-1kB", Loop::Ack(KB_1), Style::Usual),
+    ("ack-8kB", Loop::Ack(KB_8), Style::Usual),
+    ("ack-100kB", Loop::Ack(KB_100), Style::Usual),
+    ("ack-100kB-spawned", Loop::Ack(KB_100), Style::Spawned),
+    ("ack-100kB-two", Loop::Ack(KB_100), Style::Two),
+    ("ack-100kB-tls", Loop::Ack(KB_100), Style::Tls),
     ("no-receipt", Loop::NoReceipt, Style::Usual),
     ("no-receipt-unbatched", Loop::NoReceipt, Style::Unbatched),
     ("confirmed", Loop::Confirmed, Style::Usual),
@@ -86,11 +123,17 @@ pub(crate) const JOBS: [Job; 23] = [
 /// On a real broker, the first job fills the queue that the second one empties.
 pub(crate) const BROKER_JOBS: [Job; 2] = [("confirmed", Loop::Confirmed, Style::Usual), NEXT];
 
+impl Style {
+    pub(crate) fn subscriptions(self) -> usize {
+        if matches!(self, Self::Two | Self::Idle) { 2 } else { 1 }
+    }
+}
+
 impl Loop {
     pub(crate) fn window(self) -> usize {
         match self {
             Self::OneByOne => 1,
-            Self::Queue(_, prefetch) | Self::Worker(prefetch) => prefetch.into(),
+            Self::Queue(_, prefetch) | Self::Worker(_, prefetch) => prefetch.into(),
             _ => WINDOW,
         }
     }
@@ -98,22 +141,21 @@ impl Loop {
     /// Returns the body of the message with this number.
     pub(crate) fn body(self, number: usize) -> &'static [u8] {
         match self {
-            Self::Next(bodies) | Self::Queue(bodies, _) => bodies.get(number),
+            Self::Next(bodies)
+            | Self::Ack(bodies)
+            | Self::Queue(bodies, _)
+            | Self::Worker(bodies, _) => bodies.get(number),
             _ => &BODY,
         }
     }
 
     /// Returns the number of messages in a round, unless the command line sets it.
     pub(crate) fn default_count(self) -> usize {
-        match self {
-            Self::Queue(Bodies::Fixed(len), 1) => (300_000_000 / len).min(10_000),
-            Self::Next(Bodies::Fixed(len)) | Self::Queue(Bodies::Fixed(len), _) => {
-                (300_000_000 / len).min(100_000)
-            }
-            Self::Next(Bodies::Mix) => 3000,
-            Self::OneByOne | Self::Worker(1) => 10_000,
-            _ => 100_000,
+        if self == Self::Next(Bodies::Mix) {
+            return 3000;
         }
+        let most = if self.window() == 1 { 10_000 } else { 100_000 };
+        most.min(300_000_000 / self.body(0).len())
     }
 }
 
@@ -141,8 +183,8 @@ impl Client {
     pub(crate) fn runs(self, kind: Loop, style: Style) -> bool {
         match self {
             Self::Ours => true,
-            _ if matches!(kind, Loop::Queue(..) | Loop::Worker(_)) => false,
-            Self::AsyncStomp => true,
+            _ if matches!(kind, Loop::Queue(..) | Loop::Worker(..)) => false,
+            Self::AsyncStomp => style != Style::Tls,
             Self::OurDriver => style == Style::Usual && kind != Loop::Start,
             Self::Iridium => style == Style::Usual,
         }
@@ -157,15 +199,11 @@ impl Client {
     ) -> Connection {
         match (self, style) {
             (Self::OurDriver, _) => crate::driver::run(address, kind, count).await,
-            (Self::Ours, Style::Spawned) => {
-                let client = connect_ours(address).await;
-                Box::new(tokio::spawn(receive(client, kind, count)).await.unwrap())
-            }
             (Self::AsyncStomp, Style::Spawned) => {
                 let client = connect_async_stomp(address).await;
                 Box::new(tokio::spawn(async_stomp(client, kind, style, count)).await.unwrap())
             }
-            (Self::Ours, _) => ours(address, kind, count).await,
+            (Self::Ours, _) => ours(address, kind, style, count).await,
             (Self::AsyncStomp, Style::Results) => async_stomp_with_results(address, count).await,
             (Self::AsyncStomp, _) => {
                 Box::new(async_stomp(connect_async_stomp(address).await, kind, style, count).await)
@@ -175,25 +213,35 @@ impl Client {
     }
 }
 
-async fn connect_ours(address: &str) -> stomp_tokio::Client {
-    stomp_tokio::Client::connect(&format!("stomp://{LOGIN}:{LOGIN}@{address}/%2F")).await.unwrap()
+async fn connect_ours(address: &str, style: Style) -> stomp_tokio::Client {
+    let scheme = if style == Style::Tls { "stomps" } else { "stomp" };
+    let url = format!("{scheme}://{LOGIN}:{LOGIN}@{address}/%2F");
+    let mut config = stomp_tokio::Config::new(url.parse().unwrap());
+    if style == Style::Tls {
+        config = config.tls(crate::tls::client());
+    }
+    config.connect().await.unwrap()
 }
 
-async fn receive(
-    client: stomp_tokio::Client,
-    kind: Loop,
-    count: usize,
-) -> stomp_tokio::Subscription {
+async fn subscribe(client: &stomp_tokio::Client, kind: Loop) -> Subscription {
     let request = client.subscribe(QUEUE);
     let request = match kind {
         Loop::Queue(_, prefetch) => request.prefetch(prefetch),
-        Loop::Ack => {
+        Loop::Ack(_) => {
             request.ack_mode(stomp_tokio::AckMode::ClientIndividual).prefetch(WINDOW as u16)
         }
         _ => request.ack_mode(stomp_tokio::AckMode::Auto),
     };
-    let mut messages = request.await.unwrap();
-    for number in 0..count {
+    request.await.unwrap()
+}
+
+/// Receives the messages with these numbers.
+async fn receive(
+    mut messages: Subscription,
+    kind: Loop,
+    numbers: impl Iterator<Item = usize>,
+) -> Subscription {
+    for number in numbers {
         let message = messages.recv().await.unwrap();
         assert_eq!(message.body().len(), kind.body(number).len());
         if !matches!(kind, Loop::Next(_)) {
@@ -203,17 +251,41 @@ async fn receive(
     messages
 }
 
-async fn ours(address: &str, kind: Loop, count: usize) -> Connection {
-    let client = connect_ours(address).await;
+async fn receive_in_style(
+    client: stomp_tokio::Client,
+    kind: Loop,
+    style: Style,
+    count: usize,
+) -> Connection {
+    let messages = subscribe(&client, kind).await;
+    match style {
+        Style::Spawned => Box::new(tokio::spawn(receive(messages, kind, 0..count)).await.unwrap()),
+        Style::Two => {
+            let others = subscribe(&client, kind).await;
+            let even = tokio::spawn(receive(messages, kind, (0..count).step_by(2)));
+            let odd = tokio::spawn(receive(others, kind, (1..count).step_by(2)));
+            Box::new((even.await.unwrap(), odd.await.unwrap()))
+        }
+        Style::Idle => {
+            let mut idle = subscribe(&client, kind).await;
+            tokio::spawn(async move { idle.recv().await });
+            Box::new(receive(messages, kind, 0..count).await)
+        }
+        _ => Box::new(receive(messages, kind, 0..count).await),
+    }
+}
+
+async fn ours(address: &str, kind: Loop, style: Style, count: usize) -> Connection {
+    let client = connect_ours(address, style).await;
     let send = || client.send(QUEUE).body(BODY.to_vec());
     match kind {
-        Loop::Next(_) | Loop::Queue(..) | Loop::Ack => {
-            return Box::new(receive(client, kind, count).await);
+        Loop::Next(_) | Loop::Queue(..) | Loop::Ack(_) => {
+            return receive_in_style(client, kind, style, count).await;
         }
-        Loop::Worker(concurrency) => {
+        Loop::Worker(_, concurrency) => {
             let (handled, done) = (Cell::new(0), Notify::new());
             let handler = async |job: &stomp_tokio::Message| {
-                assert_eq!(job.body().len(), BODY.len());
+                assert_eq!(job.body().len(), kind.body(handled.get()).len());
                 handled.set(handled.get() + 1);
                 if handled.get() == count {
                     done.notify_one();
@@ -257,18 +329,22 @@ async fn iridium(address: &str, kind: Loop, count: usize) -> Connection {
         Frame::new("SEND").header("destination", QUEUE).header("persistent", "true").set_body(BODY)
     };
     match kind {
-        Loop::Queue(..) | Loop::Worker(_) => {
+        Loop::Queue(..) | Loop::Worker(..) => {
             unreachable!("only stomp-tokio's `Client` has this mode")
         }
-        Loop::Next(_) | Loop::Ack => {
-            let mode = if kind == Loop::Ack { AckMode::ClientIndividual } else { AckMode::Auto };
+        Loop::Next(_) | Loop::Ack(_) => {
+            let mode = if matches!(kind, Loop::Ack(_)) {
+                AckMode::ClientIndividual
+            } else {
+                AckMode::Auto
+            };
             // It does not stop reading, and by default ends a subscription that is 1,024 behind.
             let options = iridium_stomp::SubscriptionOptions::new().overflow_limit(count);
             let mut messages = client.subscribe_with_options(QUEUE, mode, options).await.unwrap();
             for number in 0..count {
                 let message = messages.next().await.unwrap();
                 assert_eq!(message.body.len(), kind.body(number).len());
-                if kind == Loop::Ack {
+                if matches!(kind, Loop::Ack(_)) {
                     messages.ack_frame(&message).await.unwrap();
                 }
             }
@@ -306,13 +382,17 @@ async fn async_stomp(
     count: usize,
 ) -> ClientTransport {
     match kind {
-        Loop::Queue(..) | Loop::Worker(_) => {
+        Loop::Queue(..) | Loop::Worker(..) => {
             unreachable!("only stomp-tokio's `Client` has this mode")
         }
-        Loop::Next(_) | Loop::Ack => {
-            let ack = (kind == Loop::Ack).then_some(async_stomp::AckMode::ClientIndividual);
-            let request = ToServer::Subscribe { destination: QUEUE.into(), id: "1".into(), ack };
-            client.send(request.into()).await.unwrap();
+        Loop::Next(_) | Loop::Ack(_) => {
+            let ack =
+                (matches!(kind, Loop::Ack(_))).then_some(async_stomp::AckMode::ClientIndividual);
+            for id in 1..=style.subscriptions() {
+                let id = id.to_string();
+                let request = ToServer::Subscribe { destination: QUEUE.into(), id, ack };
+                client.send(request.into()).await.unwrap();
+            }
             for number in 0..count {
                 let next = match client.next().now_or_never() {
                     Some(next) => next,
@@ -327,7 +407,7 @@ async fn async_stomp(
                     panic!("expected a MESSAGE");
                 };
                 assert_eq!(body.len(), kind.body(number).len());
-                if kind == Loop::Ack {
+                if matches!(kind, Loop::Ack(_)) {
                     let id = id.unwrap();
                     client.feed(ToServer::Ack { id, transaction: None }.into()).await.unwrap();
                 }

@@ -4,6 +4,7 @@ mod bodies;
 mod broker;
 mod driver;
 mod loops;
+mod tls;
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ use loops::{BROKER_JOBS, Client, JOBS, Job, Loop, Style};
 use tokio::runtime::{Builder, Runtime};
 
 const USAGE: &str = "\
-Usage: stomp-tokio-peers [--cpu] [--rounds N] [--count N] [FILTER...]
+Usage: stomp-tokio-peers [--cpu] [--each] [--rounds N] [--count N] [FILTER...]
        stomp-tokio-peers --broker HOST:PORT [--cpu] [--rounds N] [--count N] [FILTER...]
 
 Prints messages per second as a Markdown table: the median of the rounds.
@@ -21,6 +22,7 @@ Prints messages per second as a Markdown table: the median of the rounds.
   --broker    fill a real broker's /queue/a with the confirmed loop, and empty it with the
               next loop; the login is guest, and the queue must be empty and unused
   --cpu       divide by the client's CPU time instead of the elapsed time
+  --each      also print both rates of each round to stderr, to compare two builds
   --rounds N  rounds per job (default: 5)
   --count N   messages per round (default: 100000 but at most about 300 MB, or 10000 for
               one-by-one)
@@ -30,12 +32,16 @@ A job is named RUNTIME/LOOP/CLIENT:
   RUNTIME     current-thread, multi-thread
   LOOP        next, ack, ack-unbatched, no-receipt, no-receipt-unbatched, confirmed,
               confirmed-results, start, one-by-one: with bodies of 100 bytes
-              next-spawned: next in a spawned task instead of in main
-              next-1kB, next-30kB, next-100kB, next-1MB: with larger bodies
-              next-mix: with log-uniform sizes from 100 bytes to 1 MB
-              queue-1, queue-8, queue-1000, queue-1-100kB, queue-1000-100kB: recv and
-              ack in the default mode, with that prefetch
+              queue-1, queue-8, queue-1000: recv and ack in the default mode, with that
+              prefetch
               worker-1, worker-8, worker-1000: the worker, with that concurrency
+              Some also have these suffixes:
+              -1kB, -8kB, -30kB, -100kB, -1MB: with larger bodies
+              -mix: with log-uniform sizes from 100 bytes to 1 MB
+              -spawned: in a spawned task instead of in main
+              -two: two subscriptions get the messages in turn
+              -idle: beside a subscription that gets nothing
+              -tls: over TLS
   CLIENT      stomp-tokio-driver, async-stomp, stomp-tokio-client, iridium-stomp";
 
 /// A round that takes longer has stalled or lost messages.
@@ -46,20 +52,28 @@ const BROKER_PAUSE: Duration = Duration::from_millis(200);
 struct Options {
     broker: Option<String>,
     cpu: bool,
+    each: bool,
     rounds: usize,
     count: Option<usize>,
     filters: Vec<String>,
 }
 
 fn options() -> Result<Options, lexopt::Error> {
-    let mut options =
-        Options { broker: None, cpu: false, rounds: 5, count: None, filters: Vec::new() };
+    let mut options = Options {
+        broker: None,
+        cpu: false,
+        each: false,
+        rounds: 5,
+        count: None,
+        filters: Vec::new(),
+    };
     let mut parser = lexopt::Parser::from_env();
     let positive = |text: &str| text.parse().map(std::num::NonZeroUsize::get);
     while let Some(argument) = parser.next()? {
         match argument {
             Long("broker") => options.broker = Some(parser.value()?.string()?),
             Long("cpu") => options.cpu = true,
+            Long("each") => options.each = true,
             Long("rounds") => options.rounds = parser.value()?.parse_with(positive)?,
             Long("count") => options.count = Some(parser.value()?.parse_with(positive)?),
             Value(filter) => options.filters.push(filter.string()?),
@@ -92,7 +106,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // The jobs of a group run one after the other in each round.
     let groups = match options.broker {
         Some(_) => vec![BROKER_JOBS.to_vec()],
-        None => JOBS.map(|job| vec![job]).to_vec(),
+        None => JOBS.iter().map(|&job| vec![job]).collect(),
     };
     let mut rows = 0;
     for (runtime, mut builder) in [
@@ -129,8 +143,13 @@ fn run_group(
             }
             for (&(name, kind, style), rates) in jobs.iter().zip(&mut rates) {
                 if client.runs(kind, style) {
-                    let rate = measure(builder.build()?, client, kind, style, options);
-                    rates[column].push(rate.ok_or(format!("{} did not finish", full_name(name)))?);
+                    let name = full_name(name);
+                    let measured = measure(builder.build()?, client, kind, style, options);
+                    let (rate, cpu_rate) = measured.ok_or(format!("{name} did not finish"))?;
+                    if options.each {
+                        eprintln!("{name} {rate:.0} {cpu_rate:.0}");
+                    }
+                    rates[column].push(if options.cpu { cpu_rate } else { rate });
                 }
             }
         }
@@ -138,7 +157,7 @@ fn run_group(
     Ok(rates)
 }
 
-/// Runs one round on a new connection, and returns messages per second.
+/// Runs one round on a new connection, and returns messages per second and per CPU second.
 ///
 /// The round ends when the loop has returned and the broker has received every frame.
 fn measure(
@@ -147,7 +166,7 @@ fn measure(
     kind: Loop,
     style: Style,
     options: &Options,
-) -> Option<f64> {
+) -> Option<(f64, f64)> {
     let count = options.count.unwrap_or(kind.default_count());
     let (address, broker_done) = match &options.broker {
         Some(address) => {
@@ -155,7 +174,7 @@ fn measure(
             (address.clone(), None)
         }
         None => {
-            let (address, done) = broker::start(kind, count);
+            let (address, done) = broker::start(kind, style, count);
             (address, Some(done))
         }
     };
@@ -166,8 +185,8 @@ fn measure(
             Some(done) => done.await.ok()?,
             None => Duration::ZERO,
         };
-        let time = if options.cpu { cpu_start.elapsed() - broker_cpu } else { start.elapsed() };
-        Some(count as f64 / time.as_secs_f64())
+        let rate = |time: Duration| count as f64 / time.as_secs_f64();
+        Some((rate(start.elapsed()), rate(cpu_start.elapsed() - broker_cpu)))
     };
     // `#[tokio::main]` runs its body in the same way.
     runtime.block_on(async { tokio::time::timeout(TIMEOUT, round).await.ok()? })
