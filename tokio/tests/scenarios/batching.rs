@@ -74,7 +74,7 @@ async fn recorded_with_body(jobs: usize, body: &str) -> (Client, Writes) {
 }
 
 /// Lets time pass without yielding, as blocking work does.
-fn block_for(duration: Duration) {
+pub(crate) fn block_for(duration: Duration) {
     pin!(tokio::time::advance(duration)).now_or_never();
 }
 

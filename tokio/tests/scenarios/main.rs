@@ -25,6 +25,7 @@ mod monitor;
 mod outages;
 mod peer;
 mod profiles;
+mod quick_readers;
 mod rabbitmq_4_4;
 mod read_ahead;
 mod read_ahead_transports;
