@@ -18,43 +18,38 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader, DuplexStre
 use tokio::io::{ReadBuf, ReadHalf};
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{consume_budget, coop, unconstrained, yield_now};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::batching::block_for;
 use crate::peer::{Connection, Peer, config, run_until_idle, secs};
 
-/// One body of this length makes its reader count as quick.
-pub(crate) const LARGE: usize = 1_000_000;
-pub(crate) const MICROSECOND: Duration = Duration::from_micros(1);
+const LARGE: usize = 1_000_000;
+const MICROSECOND: Duration = Duration::from_micros(1);
 
-pub(crate) fn message(id: &str, len: usize) -> String {
+fn message(id: &str, len: usize) -> String {
     let head = format!("subscription:{id}\nmessage-id:1\ndestination:/a\ncontent-length:{len}");
     format!("MESSAGE\n{head}\n\n{}\0", "x".repeat(len))
 }
 
 /// Starts a session on a connection that never makes a writer wait.
-pub(crate) async fn start(config: Config, headers: &str) -> (Client, Peer, Connection) {
+async fn start(config: Config, headers: &str) -> (Client, Peer, Connection) {
     let (config, mut peer) = Peer::attach_with_buffer(config, 64 << 20);
     let (client, connection) = tokio::join!(config.connect(), peer.accept_as(headers));
     (client.unwrap(), peer, connection)
 }
 
-pub(crate) fn auto<'a>(client: &'a Client, id: &str) -> Subscribe<'a> {
+fn auto<'a>(client: &'a Client, id: &str) -> Subscribe<'a> {
     client.subscribe("/a").id(id).ack_mode(AckMode::Auto)
 }
 
-/// Lets the connection task take a turn, on a clock that has moved since its last one.
-pub(crate) async fn run_task(client: &Client) {
+/// Moves the clock a little, and lets the connection task run.
+async fn run_task(client: &Client) {
     block_for(MICROSECOND);
     client.stats().await.unwrap();
 }
 
-/// Takes a large message of the subscription `a`, so that its reader counts as quick.
-pub(crate) async fn become_quick(
-    client: &Client,
-    connection: &mut Connection,
-    a: &mut Subscription,
-) {
+/// Takes a large message of the subscription `a` in no time, as a quick reader does.
+async fn take_large_message(client: &Client, connection: &mut Connection, a: &mut Subscription) {
     connection.write(&message("a", LARGE)).await;
     a.recv().await.unwrap();
     run_task(client).await;
@@ -71,7 +66,7 @@ fn with_watchdog(scenario: impl FnOnce() + Send + 'static) {
 }
 
 /// Calls a function before each read.
-pub(crate) struct InspectReader<F>(pub(crate) ReadHalf<DuplexStream>, pub(crate) F);
+struct InspectReader<F>(ReadHalf<DuplexStream>, F);
 
 impl<F: Fn() + Unpin> AsyncRead for InspectReader<F> {
     fn poll_read(
@@ -84,9 +79,9 @@ impl<F: Fn() + Unpin> AsyncRead for InspectReader<F> {
     }
 }
 
-/// Returns a client that calls `inspect` before each read, its quick subscription `a`, and the
-/// broker's end of the connection.
-pub(crate) async fn quick_with_inspected_reads(
+/// Returns a client that calls `inspect` before each read, its subscription `a` after one large
+/// message, and the broker's end of the connection.
+async fn start_with_inspected_reads(
     inspect: impl Fn() + Send + Unpin + 'static,
 ) -> (Client, Subscription, DuplexStream) {
     let (near, mut far) = tokio::io::duplex(2 * LARGE);
@@ -123,7 +118,7 @@ async fn heart_beats_are_sent_while_a_quick_reader_has_a_backlog() {
 async fn reading_spends_no_cooperative_budget_of_the_reader() {
     let (client, _peer, mut connection) = start(config(), "").await;
     let mut a = connection.confirm_subscribe(auto(&client, "a")).await;
-    become_quick(&client, &mut connection, &mut a).await;
+    take_large_message(&client, &mut connection, &mut a).await;
     connection.write(&message("a", LARGE).repeat(20)).await;
     while a.recv().now_or_never().is_some() {}
     assert!(coop::has_budget_remaining());
@@ -136,7 +131,7 @@ async fn single_send_is_written_when_it_returns_whatever_budget_is_left() {
     // The budget is 128.
     for spent in 118..=132 {
         run_until_idle().await;
-        become_quick(&client, &mut connection, &mut a).await;
+        take_large_message(&client, &mut connection, &mut a).await;
         block_for(MICROSECOND);
         for _ in 0..spent {
             consume_budget().await;
@@ -232,7 +227,7 @@ async fn message_between_the_polls_of_two_subscriptions_wakes_their_task() {
     let (client, _peer, mut connection) = start(config(), "").await;
     let mut a = connection.confirm_subscribe(auto(&client, "a")).await;
     let mut b = connection.confirm_subscribe(auto(&client, "b")).await;
-    become_quick(&client, &mut connection, &mut a).await;
+    take_large_message(&client, &mut connection, &mut a).await;
     let start = Instant::now();
     let write_and_poll = async {
         connection.write(&message("a", 1)).await;
@@ -252,7 +247,7 @@ fn transport_runs_on_the_runtime_of_its_client() {
     let home = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     let (runtimes, used_runtimes) = mpsc::channel();
     let record = move || runtimes.send(Handle::current().id()).unwrap();
-    let (client, mut a, mut broker) = home.block_on(quick_with_inspected_reads(record));
+    let (client, mut a, mut broker) = home.block_on(start_with_inspected_reads(record));
 
     let short_lived = Builder::new_current_thread().enable_time().build().unwrap();
     short_lived.block_on(async {
@@ -360,4 +355,27 @@ async fn quick_sender_keeps_reading_for_a_busy_reader() {
     for _ in 0..COUNT {
         a.recv().await.unwrap();
     }
+}
+
+/// A broker ends the session if it has to hold too much for a client.
+#[tokio::test(start_paused = true)]
+async fn quick_reader_that_falls_behind_leaves_no_backlog_with_the_broker() {
+    const COUNT: u32 = 40;
+    let (_client, mut a, mut broker) = start_with_inspected_reads(|| block_for(MICROSECOND)).await;
+    let reader = tokio::spawn(async move {
+        for _ in 0..COUNT {
+            a.recv().await.unwrap();
+            sleep(Duration::from_millis(2)).await;
+        }
+    });
+    let message = message("a", LARGE);
+    let start = Instant::now();
+    for number in 0..COUNT {
+        let due = start + number * Duration::from_millis(1);
+        sleep_until(due).await;
+        broker.write_all(message.as_bytes()).await.unwrap();
+        let delay = due.elapsed();
+        assert!(delay < Duration::from_millis(5), "message {number} has waited for {delay:?}");
+    }
+    reader.await.unwrap();
 }
