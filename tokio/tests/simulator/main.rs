@@ -12,6 +12,7 @@ mod backlog;
 mod memory;
 mod network;
 mod slow_topics;
+mod threads;
 mod user;
 mod worker;
 
