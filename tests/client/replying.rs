@@ -49,7 +49,7 @@ fn only_artemis_gets_a_translated_name() {
     ] {
         let request = received(&format!("reply-to:{reply_to}\n"), "");
         let reply = SendRequest::reply(&request).unwrap();
-        let line = routing_type.map_or_default(|kind| format!("destination-type:{kind}\n"));
+        let line = routing_type.map_or(String::new(), |kind| format!("destination-type:{kind}\n"));
         let expected = format!("SEND\ndestination:{name}\n{line}persistent:true\n\n\0");
         assert_eq!(sent_frame(BrokerKind::Artemis, &reply), expected);
         for broker in [BrokerKind::RabbitMq, BrokerKind::ActiveMq, BrokerKind::StompBroker] {
