@@ -341,14 +341,15 @@ fn message_with_any_integer_priority_arrives() {
 #[test]
 #[ignore = "needs STOMP_ARTEMIS"]
 fn raw_send_with_priority_10_is_confirmed_and_not_delivered() {
-    run_over_tcp(&[Artemis], async |f| {
-        let mut session = RawSession::connect(f, Version::V1_2).await;
-        for priority in ["10", "+10", "-1", "0"] {
-            let send = format!("SEND\ndestination:{}\npriority:{priority}", f.queue);
-            assert_eq!(session.request(&send, priority).await, Answer::Receipt, "{priority:?}");
-        }
-        session.confirm(&format!("SUBSCRIBE\nid:s\ndestination:{}", f.queue)).await;
-        let first = session.next_body().await;
-        ensure(first == "0", "the message was delivered", first)
-    });
+    // Each has its own queue, because such a message can also hold up the next one.
+    for (priority, arrives) in [("9", true), ("10", false), ("+10", false), ("-1", false)] {
+        run_over_tcp(&[Artemis], async |f| {
+            let mut session = RawSession::connect(f, Version::V1_2).await;
+            session.confirm(&format!("SEND\ndestination:{}\npriority:{priority}", f.queue)).await;
+            session.confirm(&format!("SUBSCRIBE\nid:s\ndestination:{}", f.queue)).await;
+            let wait = if arrives { HANG_TIMEOUT } else { QUIET };
+            let has_arrived = timeout(wait, session.next_body()).await.is_ok();
+            ensure(has_arrived == arrives, priority, has_arrived)
+        });
+    }
 }

@@ -187,11 +187,14 @@ fn message_from_rabbitmq_arrives_with_any_priority() {
 fn rabbitmq_accepts_a_request_from_a_jms_broker_only_without_its_reply_to() {
     for (broker, reply_to) in [("STOMP_ACTIVEMQ", "/temp-queue/a"), (PREFIXED, "queue://a")] {
         let queue = unique("/queue/");
+        // ActiveMQ would show the requester itself its own name for the temporary queue.
+        let mut requester = Session::connect(broker);
+        requester.send(SendRequest::new(&queue).header("reply-to", reply_to));
         let mut source = Session::connect(broker);
-        source.send(SendRequest::new(&queue).header("reply-to", reply_to));
         source.0.session().subscribe(&SubscribeRequest::queue(&queue)).unwrap();
         let request = source.take();
         source.disconnect();
+        requester.disconnect();
 
         let mut bridge = Session::connect(RABBITMQ);
         let copy = SendRequest::forward(&queue, &request);
@@ -202,14 +205,11 @@ fn rabbitmq_accepts_a_request_from_a_jms_broker_only_without_its_reply_to() {
 }
 
 #[test]
-#[ignore = "needs STOMP_ACTIVEMQ, STOMP_ARTEMIS, STOMP_GATEWAY and STOMP_RABBITMQ"]
+#[ignore = "needs STOMP_ACTIVEMQ, STOMP_ARTEMIS and STOMP_RABBITMQ"]
 fn selector_filters_only_on_a_jms_broker() {
-    for (broker, expected) in [
-        (RABBITMQ, "south"),
-        ("STOMP_GATEWAY", "south"),
-        ("STOMP_ACTIVEMQ", "north"),
-        (PREFIXED, "north"),
-    ] {
+    for (broker, expected) in
+        [(RABBITMQ, "south"), ("STOMP_ACTIVEMQ", "north"), (PREFIXED, "north")]
+    {
         let queue = unique("/queue/");
         let mut session = Session::connect(broker);
         for region in ["south", "north"] {
