@@ -15,10 +15,13 @@ use stomp_tokio::{Backoff, Client, Message, SendError, Worker};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::fixture::{Audit, Fixture, Verdict, ensure, ensure_one_session, fill, number};
+use crate::fixture::{
+    Audit, Fixture, Verdict, config_for, ensure, ensure_one_session, fill, number,
+};
 use crate::reconnecting::queue_of_type;
 use crate::runner::{run_only, run_over_tcp};
 use crate::server::Server::{ActiveMq, Artemis, RabbitMq, Spring, StompBroker, Testing};
+use crate::server::Transport;
 
 const JOBS: u32 = 8;
 /// Longer than a connection for dead letters stays open.
@@ -332,13 +335,28 @@ pub(crate) async fn timed_dead_letters_can_be_sent_back(f: &Fixture) -> Verdict 
     let run = Run::with_queues(f, &queue, &failed).await;
     run.send_jobs().await;
     run.fail_all(run.all_have_started()).await?;
-    replay::replay(&run.client, &failed, None, &mut 0).await.map_err(|error| error.to_string())?;
+    let mut result = send_back(f.client().await, &failed).await;
+    // RabbitMQ's WebSocket can hide the refusal that proves that the queue exists. The letters must then
+    // stay, and the error's advice must work.
+    let has_advice = result.as_ref().is_err_and(|error| error.contains("over TCP"));
+    if has_advice && f.server == RabbitMq && f.transport == Transport::WebSocket {
+        let tcp = config_for(&RabbitMq.url().expect("STOMP_RABBITMQ is set"));
+        result = send_back(tcp.connect().await.unwrap(), &failed).await;
+    }
+    result?;
     let work = run.worker(run.all_have_ended()).run(async |job| {
         run.finish(job);
         ensure(job.header("error").is_none(), "the job has its old error", job)
     });
     work.await.map_err(|error| error.to_string())?;
     run.ends_with_dead([]).await
+}
+
+/// Does what the `main` of the example `replay` does with its client.
+async fn send_back(client: Client, letters: &str) -> Verdict {
+    let result = replay::replay(&client, letters, None, &mut 0).await;
+    client.disconnect().await;
+    result.map_err(|error| error.to_string())
 }
 
 /// A topic without subscribers would confirm the job and discard it.
