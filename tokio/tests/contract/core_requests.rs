@@ -1,11 +1,8 @@
 //! The requester and the responder of the sans-IO client's guide, on real brokers.
 
-use std::net::TcpStream;
-
 use stomp_proto::client::Event;
 
-use crate::core_session::{PREFIXED, RABBITMQ, STOCK, Session, config, unique};
-use crate::server::socket_address;
+use crate::core_session::{PREFIXED, RABBITMQ, STOCK, Session, unique};
 
 include!("../../../examples/guide/parts/requests.rs");
 
@@ -61,9 +58,7 @@ fn requester_gets_its_reply_before_and_after_a_reconnect() {
             assert_eq!(reply.body(), "TEA", "{broker}");
             assert_eq!(reply.header("correlation-id").as_deref(), Some(id), "{broker}");
 
-            let socket =
-                TcpStream::connect(socket_address(&std::env::var(broker).unwrap())).unwrap();
-            requester.0.reconnect(config(), socket).unwrap();
+            requester.reconnect(broker);
             let Event::Connected(connected) = requester.event() else { panic!("{broker}") };
             assert_eq!(BrokerKind::of(connected.as_frame()), kind);
         }

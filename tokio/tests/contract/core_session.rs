@@ -27,9 +27,8 @@ impl Session {
     }
 
     pub(crate) fn with_version(broker: &str, version: Version) -> Self {
-        let socket = TcpStream::connect(socket_address(&std::env::var(broker).unwrap())).unwrap();
         let client = Client::new(config().versions(version), Instant::now()).unwrap();
-        let mut session = Self(Driver::new(client, socket).unwrap());
+        let mut session = Self(Driver::new(client, socket(broker)).unwrap());
         assert_matches!(session.event(), Event::Connected(_));
         session
     }
@@ -42,6 +41,11 @@ impl Session {
         session.0.session().subscribe(&request).unwrap();
         assert_eq!(session.event(), Event::Receipt(receipt));
         session
+    }
+
+    /// Starts the next session, without waiting for CONNECTED.
+    pub(crate) fn reconnect(&mut self, broker: &str) {
+        self.0.reconnect(config(), socket(broker)).unwrap();
     }
 
     pub(crate) fn event(&mut self) -> Event {
@@ -75,6 +79,10 @@ impl Session {
         self.0.session().disconnect(Instant::now()).unwrap();
         while self.0.next_event().is_some() {}
     }
+}
+
+fn socket(broker: &str) -> TcpStream {
+    TcpStream::connect(socket_address(&std::env::var(broker).unwrap())).unwrap()
 }
 
 pub(crate) fn config() -> ClientConfig {

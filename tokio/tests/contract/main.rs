@@ -42,6 +42,7 @@ mod blocking;
 mod bursts;
 mod cluster;
 mod core_forwarding;
+mod core_reconnecting;
 mod core_rejecting;
 mod core_requests;
 mod crashes;
