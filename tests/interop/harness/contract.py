@@ -31,7 +31,7 @@ def websocket_url(port: int) -> str:
 
 def check_guarantees(urls: dict[str, str], is_quick: bool) -> None:
     """Runs the contract suite, and checks that it used every server."""
-    skipped = ("cluster::", "crashes::", "full_disk::", "quiet::", "restarts::", LONG_WAITS, TIMED)
+    skipped = ("cluster::", "crashes::", "frame_limits::", "full_disk::", "quiet::", "restarts::", LONG_WAITS, TIMED)
     out = run_suite(urls, *(f"--skip={name}" for name in skipped))
     if not is_quick:
         # Separately, because a 20 MB backlog can delay the heart-beats of Spring's other sessions.

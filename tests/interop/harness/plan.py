@@ -11,6 +11,7 @@ from harness import contract, place, probe
 from harness.check import FEATURES, OWN_FEATURES, Subject, play
 from harness.cluster import check_cluster
 from harness.commands import check_commands
+from harness.frame_limits import check_frame_limits
 from harness.full_disk import check_full_disk
 from harness.outages import check_outages
 from harness.ports import Ports
@@ -37,7 +38,7 @@ PLAYERS = 3
 
 # What a run checks in addition to the clients.
 QUICK_PARTS = ("broker", "outages", "serve", "tls", "commands", "worker", "contract", "recipes", "full-disk", "timed")
-PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "crashes", "cluster")
+PARTS = (*QUICK_PARTS, "relay", "chat", "quiet", "topic-exchange", "frame-limits", "crashes", "cluster")
 # Programs that may come from anywhere, and the Debian package of each.
 TOOLS = {"npm": "npm", "xz": "xz-utils"}
 
@@ -136,6 +137,8 @@ class Run:
                 check_quiet(folder, ports, rabbit, classic, ours[0])
             if self._includes("topic-exchange"):
                 check_topic_exchange(folder, ports)
+            if self._includes("frame-limits"):
+                check_frame_limits(folder, ports)
             if self._includes("crashes"):
                 check_crashes(folder, ports)
             if self._includes("timed"):

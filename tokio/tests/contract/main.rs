@@ -49,6 +49,7 @@ mod crashes;
 mod delivery_limits;
 mod denied_queues;
 mod forwarding;
+mod frame_limits;
 mod odd_frames;
 mod pitfalls;
 mod queue_names;
