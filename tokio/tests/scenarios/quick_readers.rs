@@ -16,8 +16,9 @@ use stomp_tokio::testing::Broker;
 use stomp_tokio::{AckMode, Client, Config, HeartBeat, Overflow, Subscribe, Subscription};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader, DuplexStream};
 use tokio::io::{ReadBuf, ReadHalf};
-use tokio::runtime::{Builder, Handle};
-use tokio::task::{consume_budget, coop, unconstrained, yield_now};
+use tokio::runtime::{Builder, Handle, RuntimeFlavor};
+use tokio::sync::Semaphore;
+use tokio::task::{unconstrained, yield_now};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::batching::block_for;
@@ -53,6 +54,11 @@ async fn take_large_message(client: &Client, connection: &mut Connection, a: &mu
     connection.write(&message("a", LARGE)).await;
     a.recv().await.unwrap();
     run_task(client).await;
+}
+
+/// Spends one unit of the task's cooperative budget. The oldest supported tokio lacks this function.
+async fn consume_budget() {
+    drop(Semaphore::new(1).acquire().await);
 }
 
 /// Runs a scenario that would block its thread if it hung.
@@ -121,7 +127,7 @@ async fn reading_spends_no_cooperative_budget_of_the_reader() {
     take_large_message(&client, &mut connection, &mut a).await;
     connection.write(&message("a", LARGE).repeat(20)).await;
     while a.recv().now_or_never().is_some() {}
-    assert!(coop::has_budget_remaining());
+    assert!(consume_budget().now_or_never().is_some());
 }
 
 #[tokio::test(start_paused = true)]
@@ -246,10 +252,10 @@ async fn message_between_the_polls_of_two_subscriptions_wakes_their_task() {
 fn transport_runs_on_the_runtime_of_its_client() {
     let home = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     let (runtimes, used_runtimes) = mpsc::channel();
-    let record = move || runtimes.send(Handle::current().id()).unwrap();
+    let record = move || runtimes.send(Handle::current().runtime_flavor()).unwrap();
     let (client, mut a, mut broker) = home.block_on(start_with_inspected_reads(record));
 
-    let short_lived = Builder::new_current_thread().enable_time().build().unwrap();
+    let short_lived = Builder::new_multi_thread().enable_time().build().unwrap();
     short_lived.block_on(async {
         broker.write_all(message("a", 1).as_bytes()).await.unwrap();
         a.recv().now_or_never();
@@ -257,7 +263,7 @@ fn transport_runs_on_the_runtime_of_its_client() {
     });
     drop(short_lived);
     home.block_on(client.send("/b").into_future()).unwrap();
-    assert!(used_runtimes.try_iter().all(|id| id == home.handle().id()));
+    assert!(used_runtimes.try_iter().all(|flavor| flavor == RuntimeFlavor::CurrentThread));
 }
 
 #[tokio::test(start_paused = true)]
