@@ -1,5 +1,6 @@
 //! Forwards any message with any edits, to each kind of broker in each version. What is written must
 //! equal the result of the same edits on the list of `forwarded_headers`, after the client's additions.
+//! Also replies to that message.
 
 use stomp_proto::client::{BrokerKind, Event, Message, SendRequest, forwarded_headers};
 use stomp_proto::{AckMode, Command, Limits, Version};
@@ -22,7 +23,7 @@ const BROKERS: [BrokerKind; 5] = [
 const DESTINATIONS: [&str; 5] = ["/queue/b", "/queue/b::c", "/topic/b", "queue://b", "b"];
 
 /// Headers for the message and for edits, most of which have a rule. A fuzzer is slow to find those.
-const HEADERS: [(&str, &str); 14] = [
+const HEADERS: [(&str, &str); 16] = [
     ("destination-type", "ANYCAST"),
     ("destination-type", "MULTICAST"),
     ("destination-type", "other"),
@@ -34,6 +35,8 @@ const HEADERS: [(&str, &str); 14] = [
     ("priority", "10"),
     ("priority", "high"),
     ("reply-to", "/reply-queue/"),
+    ("reply-to", "queue://b"),
+    ("correlation-id", "7"),
     ("x-message-ttl", "1"),
     ("expires", "1"),
     ("a", "b"),
@@ -62,22 +65,41 @@ pub fn run(input: &[u8]) {
             }
         };
     }
+    let reply = SendRequest::reply(&message);
+    assert!(reply.is_some() || message.header("reply-to").is_none());
     for broker in BROKERS {
         let headers = expected_headers(&message, destination, &edits, broker);
-        for version in Version::ALL {
-            let is_valid = headers
-                .iter()
-                .all(|(name, value)| is_representable(Command::Send, version, name, value));
-            let mut client = ClientEnd::connected_with(config().broker(broker), version).client;
-            let sent = client.send(&request);
-            let written = writer.take(client.outbox());
-            assert_eq!((sent.is_ok(), written.is_some()), (is_valid, is_valid), "{sent:?}");
-
-            let Some(written) = written else { continue };
-            let copy = decode(&written, version);
-            assert_eq!(copy.headers, headers, "{broker:?}, {version}: {edits:?}");
-            assert_eq!(copy.body, message.body()[..]);
+        check_send(&request, broker, writer, Some(&headers), message.body());
+        if let Some(reply) = &reply {
+            check_send(reply, broker, writer, reply_headers(&message, broker).as_deref(), b"");
         }
+    }
+}
+
+/// Checks that each version writes these headers and this body, or refuses the request if it cannot.
+/// Without headers, every version must refuse it.
+fn check_send(
+    request: &SendRequest<'_>,
+    broker: BrokerKind,
+    writer: Writer,
+    headers: Option<&[Header]>,
+    body: &[u8],
+) {
+    for version in Version::ALL {
+        let is_valid = headers.is_some_and(|headers| {
+            headers
+                .iter()
+                .all(|(name, value)| is_representable(Command::Send, version, name, value))
+        });
+        let mut client = ClientEnd::connected_with(config().broker(broker), version).client;
+        let sent = client.send(request);
+        let written = writer.take(client.outbox());
+        assert_eq!((sent.is_ok(), written.is_some()), (is_valid, is_valid), "{sent:?}");
+
+        let Some(written) = written else { continue };
+        let frame = decode(&written, version);
+        assert_eq!(Some(&frame.headers[..]), headers, "{broker:?}, {version}: {request:?}");
+        assert_eq!(frame.body, body);
     }
 }
 
@@ -153,6 +175,27 @@ fn expected_headers(
         all.push(header("content-length", &body.len().to_string()));
     }
     all
+}
+
+/// Returns the headers of the reply to `message`, or `None` if it could not reach its request.
+fn reply_headers(message: &Message, broker: BrokerKind) -> Option<Vec<Header>> {
+    let reply_to = message.header("reply-to")?;
+    let (destination, routing_type) = broker.route(&reply_to);
+    if destination.is_empty() {
+        return None;
+    }
+    let mut headers = vec![header("destination", destination)];
+    headers.extend(routing_type.map(|value| header("destination-type", value)));
+    if broker != BrokerKind::Generic {
+        headers.push(header("persistent", "true"));
+    }
+    let mut malformed = message.as_frame().malformed_headers();
+    match message.header("correlation-id") {
+        Some(id) => headers.push(header("correlation-id", &id)),
+        None if malformed.any(|line| line.starts_with(b"correlation-id:")) => return None,
+        None => {}
+    }
+    Some(headers)
 }
 
 /// Returns the result of `forwarded_headers`, and checks that it has none of the headers that are
