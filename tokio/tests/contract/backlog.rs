@@ -83,7 +83,7 @@ pub(crate) async fn flush_causes_no_overflow(f: &Fixture) -> Verdict {
         sleep(Duration::from_millis(1)).await;
     }
     ensure_one_session(&client)?;
-    f.disconnect_and_expect(&client, []).await
+    f.disconnect_reader(&client, backlog).await
 }
 
 pub(crate) async fn full_subscription_becomes_active(f: &Fixture) -> Verdict {

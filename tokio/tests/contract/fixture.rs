@@ -188,6 +188,16 @@ impl Fixture {
         self.audit(&self.queue).await.holds(jobs).await
     }
 
+    /// Disconnects a client that has read the whole queue in `auto` mode, and checks that it is empty.
+    pub(crate) async fn disconnect_reader(&self, client: &Client, jobs: Subscription) -> Verdict {
+        // After the receipt of DISCONNECT, RabbitMQ can still give the audit's marker to this
+        // subscription. On Artemis, an UNSUBSCRIBE could requeue the last message.
+        if matches!(self.server, Server::RabbitMq | Server::Relay) {
+            jobs.unsubscribe().await.unwrap();
+        }
+        self.disconnect_and_expect(client, []).await
+    }
+
     /// Checks that the server accepts all frames so far, and then disconnects and counts the jobs.
     ///
     /// This suits an ACK that lets another job in. RabbitMQ closes a WebSocket with an error if that

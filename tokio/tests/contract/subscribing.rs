@@ -75,7 +75,11 @@ pub(crate) async fn prefetch_is_reached(f: &Fixture) -> Verdict {
                 job.ack().await.unwrap();
             }
         }
-        f.disconnect_and_expect(&client, []).await?;
+        if mode == Auto {
+            f.disconnect_reader(&client, jobs).await?;
+        } else {
+            f.disconnect_and_expect(&client, []).await?;
+        }
     }
     Ok(())
 }
@@ -97,7 +101,7 @@ pub(crate) async fn unread_subscription_blocks_nothing(f: &Fixture) -> Verdict {
     fill(&client, &f.results, 0..1).await;
     f.finish(&mut other).await?;
     f.take(&mut unread, 200).await?;
-    f.disconnect_and_expect(&client, []).await
+    f.disconnect_reader(&client, unread).await
 }
 
 pub(crate) async fn replies_reach_their_requests(f: &Fixture) -> Verdict {
@@ -118,7 +122,7 @@ pub(crate) async fn replies_reach_their_requests(f: &Fixture) -> Verdict {
     let (first, second, ()) = tokio::join!(request("1"), request("2"), serve);
     let replies = [first, second].map(|reply| reply.map(|reply| number(&reply)));
     ensure(replies == [Ok(1), Ok(2)], "wrong replies", replies)?;
-    f.disconnect_and_expect(&service, []).await
+    f.disconnect_reader(&service, requests).await
 }
 
 pub(crate) async fn temporary_queue_is_private(f: &Fixture) -> Verdict {
@@ -133,7 +137,7 @@ pub(crate) async fn temporary_queue_is_private(f: &Fixture) -> Verdict {
     }
     f.take(&mut own, 4).await?;
     ensure_no_message(&mut foreign).await?;
-    f.disconnect_and_expect(&service, []).await
+    f.disconnect_reader(&service, requests).await
 }
 
 /// ActiveMQ answers such a reply with an ERROR, but keeps the connection.
