@@ -5,7 +5,7 @@ use stomp_tokio::SendError;
 use crate::fixture::{Fixture, Verdict, ensure, padded};
 use crate::runner::run_only;
 use crate::server::Server::RabbitMq;
-use crate::server::Transport;
+use crate::server::{Transport, rabbitmq_version};
 
 const MIB: usize = 1 << 20;
 
@@ -25,9 +25,11 @@ async fn ensure_limit(f: &Fixture, limit: usize) -> Verdict {
 
 #[test]
 #[ignore = "needs STOMP_RABBITMQ"]
-fn default_limit_depends_on_the_transport() {
+fn default_limit_depends_on_the_transport_before_4_3() {
     run_only(&[RabbitMq], async |f| {
-        let limit = if f.transport == Transport::WebSocket { 16 * MIB } else { 4 * MIB };
+        let has_only_message_limit = f.transport == Transport::WebSocket
+            && rabbitmq_version(&f.direct_config).await < (4, 3);
+        let limit = if has_only_message_limit { 16 * MIB } else { 4 * MIB };
         ensure_limit(f, limit).await
     });
 }
